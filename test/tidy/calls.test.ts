@@ -178,8 +178,6 @@ describe("calls", () => {
       "packages/amqp/src/queue/StreamTopics.ts": "Metadata Controller",
       "packages/amqp/src/cluster/NodeHosts.ts": "Metadata Controller",
       "packages/amqp/src/cluster/GroupHosts.ts": "Controller",
-      "packages/kafka/src/access/Login.ts": "Messaging",
-      "packages/kafka/src/produce/DelayedRecords.ts": "Messaging",
       "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
       "packages/admin/src/watches/EventsResource.ts": "AdminServer",
@@ -200,7 +198,6 @@ describe("calls", () => {
       "packages/amqp/src/admin/import/transientNames.ts": "ClusterLook",
       "packages/cluster/src/placement/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
-      "packages/kafka/src/sessions/ConsumerTraces.ts": "Metadata",
       "packages/messaging/src/cluster/BrokerNodes.ts": "Metadata",
       "packages/metadata/src/MetadataMember.ts": "NodeTransport",
       "packages/network/src/nodes/relay/Relay.ts": "ConnectionLimits",

@@ -1,7 +1,7 @@
 /**
  * Kafka's registration with a node: listeners, settings, clients and admin resources.
  */
-import { define, withFallbacks } from "@effectmq/admin/Protocol"
+import { define } from "@effectmq/admin/Protocol"
 import { protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
 import { clashes, configuredNow, ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
@@ -16,8 +16,6 @@ import { kafkaOptions } from "./options/KafkaSettings.js"
 import { elementBytes, limits as fixedLimits, raisedWithElements } from "./limits.js"
 import type { JudgeSetting } from "./options/KafkaOptions.js"
 import * as KafkaServer from "./KafkaServer.js"
-
-export { kafkaOptions }
 
 /** A connection's output has room for two responses to Fetch, and for one other response of the largest size. */
 const limits = (settings: Settings) => {
@@ -48,10 +46,7 @@ export const registration = define({
       const judgeSetting = judgeOf(yield* ServerSettings)
       const context = yield* Layer.build(KafkaServer.layerStrict({ kafka: live.map(kafkaOptions), listeners, judgeSetting }))
       const server = Context.get(context, KafkaServer.KafkaServer)
-      const admin = kafkaAdmin({ ...server, ...(server.parts && { topics: server.parts.topics.of }) })
-      return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin }
+      const groups = { groups: server.groups, topics: server.parts.topics.of, clients: server.clients }
+      return { context: Context.add(context, ConsumerGroups, groups), listeners: server.listeners, admin: kafkaAdmin(groups) }
     })
 })
-
-/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Audit` or `RecentErrors`. */
-export const protocol = withFallbacks(registration)

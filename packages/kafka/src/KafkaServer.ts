@@ -26,11 +26,7 @@ import { Network } from "@effectmq/network/Network"
 import { PacketTraces } from "@effectmq/network/clients/PacketTraces"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { Audit } from "@effectmq/security/Audit"
-import type { Authenticator } from "@effectmq/security/Authenticator"
-import type { Authorizer } from "@effectmq/security/Authorizer"
-import type { Bans } from "@effectmq/security/Bans"
 import type { LoginNeeds } from "@effectmq/security/login/Login"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
 import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -73,9 +69,9 @@ export interface KafkaServerService {
   /** The consumer groups of a tenant, for who looks after them. */
   groups(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
   /** Those of a tenant that are connected to this node. */
-  clients?(tenant: string): Iterable<ConnectedClient>
+  clients(tenant: string): Iterable<ConnectedClient>
   /** For `ClusterMirrors`. */
-  readonly parts?: KafkaParts
+  readonly parts: KafkaParts
 }
 
 export class KafkaServer extends Context.Service<KafkaServer, KafkaServerService>()("@effectmq/kafka/KafkaServer") {}
@@ -87,22 +83,7 @@ export const layerStrict = (
   KafkaServer,
   ListenError,
   Messaging | Metadata | Controller | ShardEngines | LoginNeeds | Audit | RecentErrors | Network | Meters
-> => overEngines(given)
-
-/**
- * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Audit` or `RecentErrors`, and to the
- * default topic rules without `Messaging`.
- */
-export const layer = (
-  given: KafkaServerOptions
-): Layer.Layer<
-  KafkaServer,
-  ListenError,
-  Metadata | Controller | ShardEngines | Authenticator | Authorizer | Bans | Network | Meters
-> => Layer.provide(overEngines(given), OptionalParts.layerFallback())
-
-const overEngines = (given: KafkaServerOptions) =>
-  Layer.unwrap(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
+> => Layer.unwrap(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
 
 const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) => {
   const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))

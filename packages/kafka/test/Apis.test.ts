@@ -13,7 +13,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, beforeEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { zeroUuid } from "../src/codec/Field.js"
-import { defaultGroupLimits } from "../src/groups/GroupCoordinator.js"
+import { defaultGroupLimits } from "../src/options/GroupCoordinatorLimits.js"
 import { type Fields, KafkaWorld, produceOf, tableNamed, type TestClient, until } from "./support/KafkaWorld.js"
 
 const codesOf = (answers: ReadonlyArray<Fields>) => answers.map(({ errorCode }) => errorCode)

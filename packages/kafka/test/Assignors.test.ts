@@ -3,7 +3,8 @@
  */
 import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { type Assignee, range, simple, uniform } from "../src/groups/core/assignors.js"
+import { range, simple, uniform } from "../src/groups/core/assignors.js"
+import type { Assignee } from "../src/groups/core/Seat.js"
 import { type GroupTopic, indexOfKey, partitionKey, sortedKeys, topicIdOfKey } from "../src/groups/core/PartitionKey.js"
 import { below } from "./support/randomMessage.js"
 

@@ -7,7 +7,8 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { encodeOffset, offsetKey } from "../src/groups/core/GroupRecords.js"
-import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { defaultGroupLimits } from "../src/options/GroupCoordinatorLimits.js"
 import { type Fields, KafkaWorld, type WorldOptions } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
@@ -36,7 +37,7 @@ const storedTopics = () =>
   )
 
 it("the groups and transactions of a deleted tenant are removed, and its producer ids are not given again", async () => {
-  const client = await startWithGroup({ version: "0.8.1" })
+  const client = await startWithGroup({ isRegistered: true })
   const init = { transactionalId: "x", transactionTimeoutMs: 1000 }
   const first = await client.call("InitProducerId", 1, init)
   expect(first.errorCode).toBe(0)
@@ -59,7 +60,7 @@ it("a tenant that is created again at once has no groups, and can have new ones"
 it("a tenant that is created again at once has only its own transactional ids", async () => {
   const init = (transactionalId: string) =>
     world.connect().call("InitProducerId", 1, { transactionalId, transactionTimeoutMs: 1000 })
-  await startWithGroup({ version: "0.8.1" })
+  await startWithGroup({ isRegistered: true })
   await init("old")
   await Promise.all([world.submit({ _tag: "DeleteTenant", tenant }), create()])
   await init("new")
@@ -118,7 +119,7 @@ it.each(["classic", "consumer"])(
 )
 
 it("no record of a tenant's groups and transactions is older than the tenant, whichever clock created it", async () => {
-  world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" }, version: "0.8.1" })
+  world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" }, isRegistered: true })
   const atMs = Date.now() + 3_600_000
   await world.submit({ _tag: "CreateTenant", tenant, quota: {}, atMs })
   const client = world.connect()

@@ -16,7 +16,8 @@ import {
   offsetKey,
   readGroupKey
 } from "../src/groups/core/GroupRecords.js"
-import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { defaultGroupLimits } from "../src/options/GroupCoordinatorLimits.js"
 
 const limits = { ...defaultGroupLimits, initialRebalanceDelayMs: 100 }
 const shardId = { tenant: "default", topic: "__consumer_offsets", partition: 0 }

@@ -8,7 +8,8 @@ import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { GroupError, JoinResult } from "../src/groups/core/GroupMessages.js"
-import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { defaultGroupLimits } from "../src/options/GroupCoordinatorLimits.js"
 
 const partitions = 6
 const limits = { ...defaultGroupLimits, initialRebalanceDelayMs: 50 }

@@ -1,8 +1,6 @@
 /**
  * A change of the default retention neither changes a topic nor makes a config its own.
  */
-import * as Definitions from "@effectmq/metadata/Definitions"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { expect, it, onTestFinished } from "vitest"
 import { defaultKafkaOptions } from "../src/options/KafkaOptions.js"
 import type { ConfigFields } from "../src/configs/ConfigDefinition.js"
@@ -14,7 +12,7 @@ const week = defaultKafkaOptions.retentionMs as number
 const withDefault = (retentionMs: number) => ({ ...defaultKafkaOptions, retentionMs })
 
 const shown = (topic: ConfigFields, defaultMs: number) =>
-  showTopicConfigs(topic, withDefault(defaultMs), true).find(({ name }) => name === "retention.ms")
+  showTopicConfigs(topic, withDefault(defaultMs)).find(({ name }) => name === "retention.ms")
 
 it.each([week, 5000])(
   "reports the earlier default of %i ms as a default, and an explicit value as the topic's own",
@@ -27,10 +25,9 @@ it.each([week, 5000])(
 )
 
 /** Creates a topic whose default retention was 5 s. The result sends a request about it, and returns its `retention.ms`. */
-const topicAt = async (level: number) => {
+const topicWithEarlierDefault = async () => {
   const world = await KafkaWorld.make()
   onTestFinished(() => world.close())
-  await world.run(Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level })]))
   const { retentionMs, settings } = fieldsOf(new Map(), withDefault(5000))
   await world.createTopic("t", { partitions: 1 })
   await world.submit({ _tag: "ConfigureTopic", tenant: "default", name: "t", retentionMs, settings })
@@ -46,15 +43,9 @@ const topicAt = async (level: number) => {
 const other = { name: "segment.ms", value: "60000" }
 
 it("keeps an earlier default through other changes, until the config is deleted", async () => {
-  const after = await topicAt(11)
+  const after = await topicWithEarlierDefault()
   for (const api of ["IncrementalAlterConfigs", "AlterConfigs"] as const)
     expect(await after(api, other)).toMatchObject({ value: "5000", configSource: source.default })
   const deletion = { name: "retention.ms", configOperation: 1 }
   expect(await after("IncrementalAlterConfigs", deletion)).toMatchObject({ value: String(week) })
-})
-
-it("below level 11, reports an earlier default as the topic's own, which AlterConfigs resets", async () => {
-  const after = await topicAt(10)
-  expect(await after("IncrementalAlterConfigs", other)).toMatchObject({ value: "5000", configSource: source.topic })
-  expect(await after("AlterConfigs", other)).toMatchObject({ value: String(week), configSource: source.default })
 })

@@ -2,9 +2,7 @@
  * A share session with more partitions than may have calls to the coordinator at once.
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import * as Definitions from "@effectmq/metadata/Definitions"
 import { Leases } from "@effectmq/queues/core/Leases"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { CoordinatorLog } from "../src/groups/CoordinatorLog.js"
@@ -86,13 +84,11 @@ const slowDownLeaving = () => {
 }
 
 it.each([
-  { level: 7, errorCode: ErrorCode.none },
-  { level: 8, errorCode: ErrorCode.shareSessionLimitReached }
-])("a partition counts 2 KiB in the memory budget from compatibility level 8 on: $level", async (expected) => {
-  const world = await KafkaWorld.make({ limits: { memoryBytesMax: count * 2048 - 1 } })
+  { bytesPerPartition: 3072, errorCode: ErrorCode.none },
+  { bytesPerPartition: 2048, errorCode: ErrorCode.shareSessionLimitReached }
+])("a partition counts 2 KiB in the memory budget: just below $bytesPerPartition bytes for each", async (expected) => {
+  const world = await KafkaWorld.make({ limits: { memoryBytesMax: count * expected.bytesPerPartition - 1 } })
   onTestFinished(() => world.close())
-  const level = Definitions.put(compatibilityLevel, compatibilityLevelName, { level: expected.level })
-  await world.run(Definitions.change("default", [level]))
   const place = { topicId: "0".repeat(32), partitionIndex: 0 }
   const member = new ShareMember(world.connect(), { groupId: "g", memberId: "m" }, place)
   const partitions = indexes.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))

@@ -1,7 +1,6 @@
 /**
  * A partition of node 2 comes to node 1, which is asked.
  */
-import { version } from "@effectmq/schemas/Version"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
@@ -25,11 +24,11 @@ describe("a partition whose node is lost", () => {
 
   const lose = async (engine: string) => {
     world = await KafkaWorld.make({
-      version,
+      isRegistered: true,
       engines: [engineNamed("disk", false), engineNamed("bucket", true)]
     })
     client = world.connect()
-    for (const nodeId of [2, 3]) await world.registerNode({ nodeId, name: `node-${nodeId}`, version })
+    for (const nodeId of [2, 3]) await world.registerNode({ nodeId, name: `node-${nodeId}` })
     await world.createTopic("t", { engine, partitions: 2, owners: [2, 1] })
     for (const nodeId of [2, 3]) await world.submit({ _tag: "FenceNode", nodeId })
   }

@@ -1,17 +1,12 @@
 /**
  * More idempotent producers than a snapshot has room for, if it lists each of their batches.
  */
-import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
-import type { Image } from "@effectmq/metadata/core/image/Image"
-import { liveOf } from "@effectmq/schemas/config/Live"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
-import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { PackedProducers } from "../src/producers/PackedProducers.js"
-import { activatePartitions } from "../src/topics/PartitionGroup.js"
 import { ProducerMap } from "../src/producers/ProducerMap.js"
 import type { SequencedBatch } from "../src/producers/ProducerState.js"
 import { decodeProducerSnapshot, encodeProducerSnapshot, readProducerSnapshotInSteps } from "../src/producers/ProducerRecords.js"
@@ -116,33 +111,6 @@ it("an idle partition gets a new copy when it has moved to another object store"
   stored = undefined
   store.maintain()
   expect(stored).toBeDefined()
-})
-
-it("no snapshot has a merged entry while a node of an earlier release may read it", async () => {
-  let stored: Uint8Array | undefined
-  const { store, table } = await partitionWith(130_000, { read: () => stored, write: (snapshot) => void (stored = snapshot) })
-  store.mayMerge = () => false
-  table.isKept = true
-  store.maintain()
-  const moved = decodeProducerSnapshot(store.snapshotOf(table.shard.id.topic, table.shard.id.partition) ?? Buffer.alloc(0))
-  const shared = decodeProducerSnapshot(stored ?? Buffer.alloc(0))
-  expect([moved, shared].map((one) => one?.producers.every(({ batches }) => batches.length === 5))).toEqual([true, true])
-  expect(shared?.producers.length).toBe(10_000)
-})
-
-it("batches may be merged once the last node has been upgraded", async () => {
-  const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: nodeId === 1 ? "0.8.1" : "0.8.0" }]))
-  const metadata = { image: () => ({ nodesById }) as unknown as Image, sync: Effect.never }
-  const active = { groupId: 2, epoch: 0, isLost: () => false } as ActiveGroup
-  const store = await activatePartitions(active, "memory", liveOf(defaultProducerLimits), metadata).pipe(
-    Effect.flatMap((group) => group.producers("default")),
-    Effect.scoped,
-    Effect.provide(ShardEngines.layer({})),
-    Effect.runPromise
-  )
-  expect(store.mayMerge()).toBe(false)
-  nodesById.set(2, { version: "0.8.1" })
-  expect(store.mayMerge()).toBe(true)
 })
 
 /** The batches of the longest silent producer, after all batches before `committedOffset` were merged. */

@@ -309,23 +309,14 @@ it("refuses what is past its limits, and forgets ids that are not used", async (
   expect([await b.send("t", "b"), await a.end(true)]).toEqual([ErrorCode.invalidProducerIdMapping, 0])
 })
 
-it("is refused, and not offered, while a node runs an earlier release", async () => {
-  const { client, world } = await start({ version: "0.6.0" })
-  const level = async () =>
-    (await client.call("ApiVersions", 3)).finalizedFeatures.find(({ name }: Fields) => name === "transaction.version")
-  expect(await level()).toMatchObject({ maxVersionLevel: 2 })
-  await world.registerNode({ nodeId: 2, name: "old", version: "0.3.0" })
-  expect(await level()).toBeUndefined()
-  expect((await client.call("FindCoordinator", 3, { key: "a", keyType: 1 })).errorMessage).toContain("every node runs 0.6.0")
-  expect(await new Transacting(client, "a").init()).toBe(ErrorCode.coordinatorNotAvailable)
-})
-
-it("the features of groups are not offered either while a node runs an earlier release", async () => {
-  const { client, world } = await start({ version: "0.6.0" })
-  const names = async () => (await client.call("ApiVersions", 3)).finalizedFeatures.map(({ name }: Fields) => name)
-  expect(await names()).toEqual(["group.version", "metadata.version", "share.version", "transaction.version"])
-  await world.registerNode({ nodeId: 2, name: "old", version: "0.5.0" })
-  expect(await names()).toEqual(["metadata.version"])
+it("is offered in ApiVersions, beside the features of groups", async () => {
+  const { client } = await start()
+  expect((await client.call("ApiVersions", 3)).finalizedFeatures).toMatchObject([
+    { name: "group.version", maxVersionLevel: 1 },
+    { name: "metadata.version" },
+    { name: "share.version", maxVersionLevel: 1 },
+    { name: "transaction.version", maxVersionLevel: 2 }
+  ])
 })
 
 it("refuses an id whose bytes are not UTF-8, and grow beyond its key when they are decoded", async () => {

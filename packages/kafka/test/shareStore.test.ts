@@ -33,7 +33,7 @@ it("a store that arrives after a later call of the same holder changes nothing",
   expect(store("a", 10, 2)).toEqual(["fenced", 20])
   load("b", 1)
   expect(store("b", 30, 2)).toEqual(["stored", 30])
-  // Release 0.6.0 sends no sequence.
+  // The frozen form of the call allows a missing sequence.
   load("c")
   expect(store("c", 40)).toEqual(["stored", 40])
 })

@@ -2,7 +2,6 @@
  * Cluster mirrors, which copy topics from another Kafka-compatible cluster at equal offsets, and the state of each topic that they copy.
  * They have nothing to do with the mirrors of an AMQP virtual host.
  */
-import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { KafkaLogin } from "./KafkaLogin.js"
@@ -156,6 +155,3 @@ export const mirroredTopics = definitionKind("mirrored-topic", MirroredTopic, {
   lengthMax: 96 * 1024 * 1024,
   valueLengthMax: 256 * 1024
 })
-
-/** The first release that keeps mirrored topics read-only. */
-export const clusterMirrorsSince = versionOf("cluster-mirrors")

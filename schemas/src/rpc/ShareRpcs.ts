@@ -16,7 +16,7 @@ const place = {
   leaderEpoch: Schema.Int,
   /** Names the caller's copy of the state. Only the last to have loaded the state may store it. */
   token: Schema.String,
-  /** Rises with each call under this token, so that a call that has timed out cannot undo a later one. Version 0.6.0 ignores this. */
+  /** Rises with each call under this token, so that a call that has timed out cannot undo a later one. Absent counts as 0. */
   sequence: Schema.optional(Schema.Int)
 }
 

@@ -4,13 +4,9 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import { versionOf } from "../Features.js"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
-
-/** No transaction begins while a node runs an earlier release. */
-export const transactionsSince = versionOf("transactions")
 
 /** A partition that a transaction writes to, or a consumer group whose offsets it commits. */
 export const Participant = Schema.Union([

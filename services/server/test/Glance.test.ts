@@ -19,6 +19,7 @@ const client = (id: number, clientId: string): ConnectedClient => ({
 
 const kafka = kafkaAdmin({
   groups: () => Effect.die(new Error("nobody asks for groups here")),
+  topics: () => Effect.die(new Error("nobody asks for topics here")),
   clients: (tenant) => (tenant === "default" ? [client(1, "billing"), client(2, "reports")] : [])
 })
 

@@ -3,8 +3,7 @@
  * names that exist and numbers at their edges; some then have bytes changed. Batches are changed inside a valid checksum and compression.
  */
 import { apis } from "@effectmq/kafka/Apis"
-import type { Field } from "@effectmq/kafka/codec/Field"
-import type { Struct } from "@effectmq/kafka/codec/Struct"
+import type { Struct, Field } from "@effectmq/kafka/codec/Struct"
 import { batchEndOffset, batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"

@@ -3,7 +3,8 @@
  * anew with every start, the same each time.
  */
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
-import { defaultGroupLimits } from "@effectmq/kafka/groups/GroupCoordinator"
+import { defaultGroupLimits } from "@effectmq/kafka/options/GroupCoordinatorLimits"
+import * as Messaging from "@effectmq/messaging/Messaging"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
@@ -12,6 +13,7 @@ import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as Bans from "@effectmq/security/Bans"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { Disk, type DiskService } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -41,8 +43,10 @@ const topicMade = Layer.effectDiscard(
 const layerOf = (disk: DiskService, file: FileOptions) => {
   const engine = FileEngine.layerDisk({ ...file, directory: "/data" }).pipe(Layer.provide(Layer.succeed(Disk, disk)))
   const kafka = { groups: { ...defaultGroupLimits, initialRebalanceDelayMs: 0 } }
-  return KafkaServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }], kafka }).pipe(
-    Layer.provide(Layer.mergeAll(anybody, AclAuthorizer.layerAllowAll, Bans.layerNone)),
+  return KafkaServer.layerStrict({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }], kafka }).pipe(
+    Layer.provide(
+      Layer.mergeAll(anybody, AclAuthorizer.layerAllowAll, Bans.layerNone, OptionalParts.layerNone, Messaging.layer())
+    ),
     Layer.provide(topicMade),
     Layer.provideMerge(MemoryNetwork.layer()),
     Layer.provide(Layer.mergeAll(ShardEngines.layerOf([engine]), MetadataStore.layerMemory(), ConnectionLimits.layer())),

@@ -20,7 +20,6 @@ import { ConnectionSweep } from "@effectmq/network/clients/ConnectionSweep"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import { Broker } from "../cluster/Broker.js"
 import { Groups } from "../groups/Groups.js"
 import { ByteRates } from "../sessions/ByteRates.js"
@@ -35,13 +34,13 @@ export interface LoginService {
   password(session: Session, username: string, password: Uint8Array): Effect.Effect<void, LoginRefused>
   exchange(session: Session, mechanism: string, username: string | undefined): Effect.Effect<LoginExchange, LoginRefused>
   /** Whether its listener offers OAUTHBEARER. */
-  takesTokens?(session: Session): boolean
+  takesTokens(session: Session): boolean
   /** Ends an exchange. A client may log in again on the same connection [KIP-368], as the same user. */
   admit(session: Session, principal: Principal): Effect.Effect<void, LoginRefused>
   /** Remembers a refusal for the admin API. */
   refused(session: Session, why: { readonly message: string; readonly tenant?: string }): Effect.Effect<void>
   /** Returns false, and closes the connection, if its client has lost its login. Silent clients are disconnected in steps. */
-  admits?(session: Session): boolean
+  admits(session: Session): boolean
   /** Its connection is gone. */
   left(session: Session): void
   /** Those of a tenant that are in. */
@@ -52,7 +51,9 @@ export interface LoginService {
 
 export class Login extends Context.Service<Login, LoginService>()("@effectmq/kafka/access/Login") {}
 
-export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metadata | Broker | Topics | Groups> = Layer.effect(
+type Needs = LoginNeeds | RecentErrors | Messaging | Metadata | Broker | Topics | Groups
+
+export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
   Login,
   Effect.gen(function* () {
     const ports = yield* loginPorts
@@ -61,8 +62,7 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
     const topics = yield* Topics
     const groups = yield* Groups
     const errors = yield* RecentErrors
-    // Only the deprecated `KafkaServer.layer` can be without it.
-    const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
+    const messaging = yield* Messaging
     const login = new SharedLogin(ports)
     const trail = yield* AuditTrail
     const pipeline = yield* makePipeline
@@ -156,7 +156,7 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
           permissions: connected.permissions,
           rate: connected.rate,
           takeBytes: byteRates.of(principal),
-          recordRules: messaging?.recordRules.bind(messaging),
+          recordRules: () => messaging.recordRules(),
           pipeline,
           traces,
           topics: tenantTopics,

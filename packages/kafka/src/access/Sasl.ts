@@ -18,8 +18,8 @@ export const mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] as const
 export interface SaslService {
   /** The next token of the client, after SaslHandshake; answers with the broker's. The session is the client's once it is let in. */
   step(session: Session, token: Uint8Array): Effect.Effect<Uint8Array, AuthenticationFailed | LoginRefused>
-  /** Those that the session's listener offers. Absent: `mechanisms`. */
-  mechanismsOf?(session: Session): ReadonlyArray<string>
+  /** Those that the session's listener offers. */
+  mechanismsOf(session: Session): ReadonlyArray<string>
 }
 
 export class Sasl extends Context.Service<Sasl, SaslService>()("@effectmq/kafka/access/Sasl") {}
@@ -60,7 +60,7 @@ export const layer: Layer.Layer<Sasl, never, Login> = Layer.effect(
       })
 
     return {
-      mechanismsOf: (session) => (login.takesTokens?.(session) === true ? [...mechanisms, bearerMethod] : mechanisms),
+      mechanismsOf: (session) => (login.takesTokens(session) ? [...mechanisms, bearerMethod] : mechanisms),
       step: (session, token) => {
         const mechanism = session.sasl?.mechanism ?? ""
         const answer: ReturnType<SaslService["step"]> =

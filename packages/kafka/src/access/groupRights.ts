@@ -27,9 +27,6 @@ export const groupProblem = (client: Client, groupId: string, operation?: GroupO
   return client.coordinates(groupId) ? undefined : ErrorCode.notCoordinator
 }
 
-/** @deprecated Use `groupOperationsOf`. */
-export const groupOperations = (1 << 3) | (1 << 6) | (1 << 8)
-
 /** The bits of what this client may do with the group. */
 export const groupOperationsOf = (client: Client, groupId: string): number => {
   const looking = quietly(client)

@@ -10,7 +10,6 @@
  * - One of Kafka's ACLs grants its own operation and those that Kafka derives from it. Other rules and the default grant more: see `grantsByAction`.
  * - A rule for one of Kafka's operations goes before these. It can close a bound topic by its name, but not open it.
  */
-import { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
 import { mayManageWithoutLogins, mayReadTopic, mayWriteTopic } from "@effectmq/messaging/topics/TopicRights"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -67,7 +66,7 @@ export const mayProduceIdempotently = (client: Client): boolean =>
 export const mayManage = (client: Client, operation: "delete" | "alter" | "alter-configs", name: string): boolean =>
   client.isManager() ||
   (client.permissions.operation?.(operation, name) ??
-    (client.isAnonymousOnly?.() === true && mayManageWithoutLogins(client.permissions, name, client.topics.get(name))))
+    (client.isAnonymousOnly() && mayManageWithoutLogins(client.permissions, name, client.topics.get(name))))
 
 export const mayRead = (client: Client, topic: Topic): boolean => mayReadTopic(client.permissions, topic)
 
@@ -78,11 +77,9 @@ export const maySeeOffsets = (client: Client, topic: Topic): boolean =>
 /** For a bound topic this is only the first question: see `mayPublish`. */
 export const mayWrite = (client: Client, topic: Topic): boolean => mayWriteTopic(client.permissions, topic)
 
-const plainRules = new PublishRules()
-
 /** For each record of a bound topic. */
 export const mayPublish = ({ permissions, recordRules }: Client, mqttTopic: string): boolean =>
-  (recordRules?.() ?? plainRules).judge(mqttTopic, { permissions }).refusal === undefined
+  recordRules().judge(mqttTopic, { permissions }).refusal === undefined
 
 /** The client as lists are made for it: what is left out of them it has not tried to use, and so it was refused nothing. */
 export const quietly = (client: Client): Client => {

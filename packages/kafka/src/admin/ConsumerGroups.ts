@@ -11,8 +11,8 @@ import type * as Effect from "effect/Effect"
 export interface ConsumerGroupsService {
   /** Those of one tenant. */
   groups(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
-  topics?(tenant: string): Effect.Effect<TenantTopics, StorageError | OffsetOutOfRange>
-  clients?(tenant: string): Iterable<ConnectedClient>
+  topics(tenant: string): Effect.Effect<TenantTopics, StorageError | OffsetOutOfRange>
+  clients(tenant: string): Iterable<ConnectedClient>
 }
 
 export class ConsumerGroups extends Context.Service<ConsumerGroups, ConsumerGroupsService>()("@effectmq/server/ConsumerGroups") {}

@@ -3,7 +3,8 @@
  */
 import { handle } from "@effectmq/admin/http/handle"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
-import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
+import type { GroupOperations, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
+import type { GroupProgress } from "../groups/lag/LagReader.js"
 import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../groups/GroupOverview.js"
 import type { GroupSummary, GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"

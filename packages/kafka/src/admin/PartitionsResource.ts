@@ -26,10 +26,7 @@ export const handlers = [
     const tenantId = yield* tenant
     const { name } = request.params
     const { beforeOffset, partition: index } = yield* request.body()
-    const topicsOfTenant = (yield* ConsumerGroups).topics?.(tenantId)
-    if (topicsOfTenant === undefined)
-      return yield* new AdminError({ status: 501, error: "NotImplemented", message: "this broker cannot delete records" })
-    const topics = yield* Effect.mapError(topicsOfTenant, storageFailure)
+    const topics = yield* Effect.mapError((yield* ConsumerGroups).topics(tenantId), storageFailure)
     const topic = topics.get(name)
     if (topic === undefined)
       return yield* new AdminError({ status: 404, error: "UnknownTopic", message: `there is no topic ${name} of clients` })

@@ -29,17 +29,13 @@ type Texts = ReadonlyMap<string, string>
 /** When several requests change a topic at the same time, at least one succeeds in each round, and the others try again. */
 const attemptsMax = 100
 
-/**
- * `change` is given the configs that are set, and gives the new ones, or what is wrong with the wish. `isReset` names the configs that lose an
- * earlier default although the request does not mention them.
- */
+/** `change` gets the configs that are set. It returns the new ones, or the reason why the request is invalid. */
 export const alterTopic =
   (maker: TopicMakerService, options: Live<KafkaOptions>) =>
   <Wanted extends Resource & { readonly configs: ReadonlyArray<{ readonly name: string }> }>(
     { resources, validateOnly }: { readonly resources: ReadonlyArray<Wanted>; readonly validateOnly: boolean },
     { client }: Call,
-    change: (wanted: Wanted, before: Texts) => Texts | string,
-    isReset: (name: string) => boolean = () => false
+    change: (wanted: Wanted, before: Texts) => Texts | string
   ) => {
     const isRepeated = repeatsIn(resources, ({ resourceName, resourceType }) => `${resourceType}/${resourceName}`)
     const attempt = (wanted: Wanted, behind: MetadataError | undefined, count: number): Effect.Effect<Altered> => {
@@ -68,7 +64,7 @@ export const alterTopic =
       }
       if (validateOnly && client.topics.readOnlyReason(topic) === undefined) return refuse(ErrorCode.none, null)
       // An earlier default stays, unless the request deletes that config. The current default could remove records.
-      const isKept = (name: string) => !isReset(name) && wanted.configs.every((one) => one.name !== name)
+      const isKept = (name: string) => wanted.configs.every((one) => one.name !== name)
       const inherited = new Map([...before.inherited].filter(([name]) => isKept(name)))
       return Effect.matchEffect(maker.configure(topic, changed, { validateOnly, inherited }), {
         onSuccess: () => Effect.succeed(answer(ErrorCode.none)),

@@ -2,7 +2,6 @@
  * Reports the sources and synonyms of configs as Kafka does [KIP-226]. A topic's config falls back to a broker config. That one is set for
  * the cluster, is set in the node's own settings, or has its default.
  */
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import { defaultKafkaOptions, type KafkaOptions } from "../options/KafkaOptions.js"
 import { configType } from "../configs/ConfigDefinition.js"
@@ -86,7 +85,7 @@ export const withBrokerSources = (image: Image, configs: ReadonlyArray<ShownConf
   configs.flatMap((given) => {
     const synonyms = brokerSynonymsOf(image, given.name, given.value)
     const config = withSynonyms(given, synonyms)
-    if (synonyms.length > 0 || !hasChange(image, "unset-broker-configs")) return [config]
+    if (synonyms.length > 0) return [config]
     return [{ ...config, isUnset: true }, ...(config.name.endsWith(".ms") ? [defaultInHours(config)] : [])]
   })
 

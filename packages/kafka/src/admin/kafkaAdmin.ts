@@ -22,7 +22,7 @@ export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
       partitions: { isOfGroups: true }
     }
   },
-  clients: (tenant) => server.clients?.(tenant) ?? [],
+  clients: (tenant) => server.clients(tenant),
   backlog: (tenant, add) =>
     Effect.gen(function* () {
       const operations = yield* server.groups(tenant)

@@ -48,8 +48,7 @@ export const alterConfigs = apiWith(
       request,
       call,
       // A client that omits an `effectmq.*` config leaves it unchanged.
-      ({ configs }, before) => withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs),
-      (name) => !isForeign(name) && !call.client.topics.keepsEarlierDefaults
+      ({ configs }, before) => withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
     )
     const how = { isWhole: true, validateOnly: request.validateOnly }
     const namesTopic = request.resources.some(({ resourceType }) => resourceType === resource.topic)

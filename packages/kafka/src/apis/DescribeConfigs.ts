@@ -81,7 +81,7 @@ export const describeConfigs = api(
       const topic = client.topics.get(name)
       if (topic !== undefined && maySeeConfigs(client, topic)) {
         const isNamed = (key: string) => wanted.configurationKeys?.includes(key) === true
-        const shown = showTopicConfigs(topic, options.current, client.topics.keepsEarlierDefaults)
+        const shown = showTopicConfigs(topic, options.current)
         return [
           ...withTopicSources(metadata.image(), options.current, shown),
           ...showConnectorMark(metadata.image(), topic),

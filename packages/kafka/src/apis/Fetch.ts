@@ -295,7 +295,7 @@ export const fetch = api(
       )
     )
     const optionsOf = ({ rackId }: Request, call: Call, isFull: boolean): PollOptions => {
-      const rack = rackId === "" ? undefined : broker.rack?.()
+      const rack = rackId === "" ? undefined : broker.rack()
       return {
         bytesMax: broker.options.current.fetchBytesMax,
         isFull,

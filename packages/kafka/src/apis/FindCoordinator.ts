@@ -1,9 +1,6 @@
 /**
  * FindCoordinator: which node looks after a group or a transactional id.
  */
-import { versionOf } from "@effectmq/schemas/Features"
-import { Metadata } from "@effectmq/metadata/Metadata"
-import * as Effect from "effect/Effect"
 import { apiWith } from "../requests/Api.js"
 import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
@@ -12,7 +9,6 @@ import { array, between, int16, int32, int8, nullable, optional, since, string }
 import { mayDoWithGroup } from "../access/groupRights.js"
 import { answerList } from "../requests/answerList.js"
 import { maySeeTransactionalId } from "../transactions/transactionCalls.js"
-import { hasTransactions } from "../transactions/Transactions.js"
 
 export const table = new ApiTable({
   key: 10,
@@ -52,37 +48,26 @@ type Coordinator = NonNullable<ResponseOf<typeof table>["coordinators"]>[number]
 const groupKey = 0
 const transactionKey = 1
 
-const tooOld = `transactions are refused until every node runs ${versionOf("transactions")}`
-
-export const findCoordinator = apiWith(
-  table,
-  Effect.all([Broker, Metadata]),
-  ({ coordinatorKeys, key, keyType }, call, [broker, metadata]) => {
-    const { client, session, version } = call
-    const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
-      return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
-    }
-    const find = (key: string): Coordinator => {
-      if (keyType === transactionKey) {
-        if (!maySeeTransactionalId(client, key)) return refused(key, ErrorCode.transactionalIdAuthorizationFailed, null)
-        if (!hasTransactions(metadata.image())) {
-          call.log("warn", tooOld, { transactionalId: key })
-          // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
-          return refused(key, ErrorCode.transactionalIdAuthorizationFailed, tooOld)
-        }
-      } else if (keyType !== groupKey) {
-        return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
-      } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
-      const nodeId = broker.coordinatorOf(client.principal.tenant, key)
-      const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
-      if (found === undefined) {
-        const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
-        return refused(key, ErrorCode.coordinatorNotAvailable, lost)
-      }
-      return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }
-    }
-    return version >= 4
-      ? answerList(call, table, { field: "coordinators", rest: {}, items: coordinatorKeys, each: find })
-      : find(key)
+export const findCoordinator = apiWith(table, Broker, ({ coordinatorKeys, key, keyType }, call, broker) => {
+  const { client, session, version } = call
+  const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
+    return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
   }
-)
+  const find = (key: string): Coordinator => {
+    if (keyType === transactionKey) {
+      if (!maySeeTransactionalId(client, key)) return refused(key, ErrorCode.transactionalIdAuthorizationFailed, null)
+    } else if (keyType !== groupKey) {
+      return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
+    } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
+    const nodeId = broker.coordinatorOf(client.principal.tenant, key)
+    const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
+    if (found === undefined) {
+      const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
+      return refused(key, ErrorCode.coordinatorNotAvailable, lost)
+    }
+    return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }
+  }
+  return version >= 4
+    ? answerList(call, table, { field: "coordinators", rest: {}, items: coordinatorKeys, each: find })
+    : find(key)
+})

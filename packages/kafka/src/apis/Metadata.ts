@@ -22,7 +22,7 @@ import {
   uuid,
   zeroUuid
 } from "../codec/Field.js"
-import { offsetsTopic } from "../cluster/GroupSlots.js"
+import { offsetsTopic } from "@effectmq/metadata/core/placement/Placement"
 import { answerList } from "../requests/answerList.js"
 import { mayReadView, viewUuidOf } from "../fetch/offsetsView.js"
 import { viewedSlotsOf } from "../cluster/viewedSlots.js"

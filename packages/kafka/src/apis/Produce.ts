@@ -224,9 +224,7 @@ class Production {
     this.received.value += this.recordCount
     if (this.recordCount === 0) return
     const byRate = client.rate?.unlimited === false ? client.rate.take(systemTime.nowMs(), this.recordCount, this.bytes) : 0
-    this.throttleTimeMs = Math.ceil(
-      Math.max(byRate, client.takeBytes?.("producer_byte_rate", this.call.clientId, this.bytes) ?? 0)
-    )
+    this.throttleTimeMs = Math.ceil(Math.max(byRate, client.takeBytes("producer_byte_rate", this.call.clientId, this.bytes)))
     if (this.throttleTimeMs > 0) session.restFor(this.throttleTimeMs)
   }
 

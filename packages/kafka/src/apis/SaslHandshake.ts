@@ -5,7 +5,7 @@ import { apiWith } from "../requests/Api.js"
 import { ApiTable, neverFlexible } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, string } from "../codec/Field.js"
-import { mechanisms as usual, Sasl } from "../access/Sasl.js"
+import { Sasl } from "../access/Sasl.js"
 
 export const table = new ApiTable({
   key: 17,
@@ -26,7 +26,7 @@ export const saslHandshake = apiWith(
   table,
   Sasl,
   ({ mechanism }, { session, version }, sasl) => {
-    const mechanisms: ReadonlyArray<string> = sasl.mechanismsOf?.(session) ?? usual
+    const mechanisms = sasl.mechanismsOf(session)
     if (!mechanisms.includes(mechanism)) return { errorCode: ErrorCode.unsupportedSaslMechanism, mechanisms }
     session.sasl = { mechanism, isBare: version === 0, exchange: undefined }
     return { errorCode: ErrorCode.none, mechanisms }

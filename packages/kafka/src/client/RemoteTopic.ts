@@ -17,10 +17,8 @@ import { zeroUuid } from "../codec/Field.js"
 import type { BrokerConnection } from "./BrokerConnection.js"
 import { type BrokerAddress, Connections } from "./Connections.js"
 import { errorNameOf } from "./errorNameOf.js"
-import { Login } from "./Login.js"
+import type { Login } from "./Login.js"
 import { resource } from "../configs/describeConfigs.js"
-
-export { errorNameOf, Login }
 
 export interface RemoteTopicOptions {
   readonly dial: Dial

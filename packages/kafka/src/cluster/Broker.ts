@@ -31,7 +31,7 @@ export interface BrokerService {
   readonly nodeId: number
   clusterId(): string
   /** The rack of this node, if it is part of a cluster and has one. */
-  rack?(): string | undefined
+  rack(): string | undefined
   /** Where a client that came this way reaches this node again. */
   addressFor(connection: Connection): { readonly host: string; readonly port: number }
   /** Where a client that came this way reaches every node, by rising number; those it cannot reach are left out. */

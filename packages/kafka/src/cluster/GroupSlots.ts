@@ -4,10 +4,8 @@
  */
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
-import { consumerShardGroupOf as shardGroupOf, offsetsTopic, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
-
-export { offsetsTopic, shardGroupOf }
+import { consumerShardGroupOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 
 /** undefined while no node has the slot. */
 export const coordinatorOf = (image: Image, nodeId: number, tenant: string, groupId: string): number | undefined =>
-  sharesPartitions(image) ? groupOf(image, shardGroupOf(image, tenant, groupId))?.owner : nodeId
+  sharesPartitions(image) ? groupOf(image, consumerShardGroupOf(image, tenant, groupId))?.owner : nodeId

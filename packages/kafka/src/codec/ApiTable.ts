@@ -8,8 +8,8 @@
  * | response, all  | correlation id int32                                                                         |
  * | response, since `flexibleSince` | and tagged fields; not that of ApiVersions, so that every client can read it |
  */
-import type { Fields, Received, Sent } from "./Field.js"
-import { Struct } from "./Struct.js"
+import type { Received, Sent } from "./Field.js"
+import { Struct, type Fields } from "./Struct.js"
 import type { WireReader } from "./WireReader.js"
 import type { WireWriter } from "./WireWriter.js"
 

@@ -3,9 +3,35 @@
  *
  * Which fields a version has is found once and kept. Tagged fields come last, each with its tag and size; unknown ones are passed over.
  */
-import type { Field, Fields } from "./Field.js"
 import type { WireReader } from "./WireReader.js"
 import type { WireWriter } from "./WireWriter.js"
+
+/** How a value looks on the wire; `A` is what is read, `W` what may be written. */
+export interface Wire<A, W = A> {
+  /** The type's name in Kafka's descriptors; an array's is that of its elements. */
+  readonly name: string
+  readonly struct?: Struct | undefined
+  /** What is read where a version does not have the field. */
+  readonly zero: A
+  read(reader: WireReader): A
+  /** Does the same, and yields after each element of an array of structs or strings. A type without it is read at once. */
+  readInSteps?(reader: WireReader): Generator<void, A>
+  write(writer: WireWriter, value: W): void
+}
+
+export interface Field<A, W = A, Optional extends boolean = boolean> {
+  readonly wire: Wire<A, W>
+  readonly since: number
+  readonly until: number
+  /** Of a tagged field. */
+  readonly tag: number | undefined
+  /** Since when it may be null; undefined: never. */
+  readonly nullableSince: number | undefined
+  readonly fallback: A
+  readonly optional: Optional
+}
+
+export type Fields = Readonly<Record<string, Field<unknown, unknown>>>
 
 interface Named extends Field<unknown, unknown> {
   readonly name: string

@@ -31,19 +31,15 @@ export interface ShownConfig {
   readonly synonyms?: ReadonlyArray<Synonym>
 }
 
-/** Without `keepsEarlierDefaults`, an earlier default is shown as the topic's own config, because `AlterConfigs` resets it unless it is sent back. */
-export const showTopicConfigs = (
-  topic: ConfigFields,
-  options: KafkaOptions,
-  keepsEarlierDefaults = false
-): ReadonlyArray<ShownConfig> => {
+/** A value that was the default when the topic was created is reported as a default, so that tools see no drift. */
+export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): ReadonlyArray<ShownConfig> => {
   const { inherited, own: texts } = configsOfTopic(topic, options)
   const shown = configDefinitions.filter(({ name }) => texts.has(name) || !kafka3ConfigNames.has(name))
   return shown.map(({ doc, fallback, name, type }) => ({
     name,
     value: texts.get(name) ?? inherited.get(name) ?? fallback(options),
     readOnly: false,
-    configSource: texts.has(name) || (inherited.has(name) && !keepsEarlierDefaults) ? source.topic : source.default,
+    configSource: texts.has(name) ? source.topic : source.default,
     isSensitive: false,
     configType: type,
     documentation: doc

@@ -6,7 +6,7 @@ import type { Collected } from "./collectReads.js"
 
 export const traceFetch = ({ client, clientId, session }: Call, { readByEntry, sizeBytes }: Collected): void => {
   const { principal, traces } = client
-  if (traces?.spans.isOn !== true) return
+  if (!traces.spans.isOn) return
   const reads = Array.from(readByEntry, ([{ followed, index, offset, partition }, { batches, messageCount }]) => {
     const topic = (partition ?? followed)?.topic.name ?? ""
     // Messages of the old format have no headers, and so no trace context.
@@ -30,7 +30,7 @@ interface Committed {
 
 export const traceCommit = ({ client, clientId }: Call, groupId: string, commits: ReadonlyArray<Committed>): void => {
   const { principal, traces } = client
-  if (traces?.spans.isOn !== true) return
+  if (!traces.spans.isOn) return
   for (const { committed, partition, topic } of commits) {
     traces.committed({ tenant: principal.tenant, clientId, topic, partition, groupId, offset: committed.offset })
   }

@@ -8,15 +8,14 @@ const answerSecondsMax = 10
 
 /** The answer's throttle time, for which nothing is read from the client. */
 export const throttleReading = ({ client, clientId, session }: Call, sizeBytes: number): number => {
-  const waitMs = client.takeBytes?.("consumer_byte_rate", clientId, sizeBytes) ?? 0
+  const waitMs = client.takeBytes("consumer_byte_rate", clientId, sizeBytes)
   if (waitMs > 0) session.restFor(waitMs)
   return waitMs
 }
 
-export const isOverQuota = ({ client, clientId }: Call): boolean =>
-  (client.takeBytes?.("consumer_byte_rate", clientId, 0) ?? 0) > 0
+export const isOverQuota = ({ client, clientId }: Call): boolean => client.takeBytes("consumer_byte_rate", clientId, 0) > 0
 
 export const withinQuota = ({ client, clientId }: Call, bytesMax: number): number => {
-  const rate = client.takeBytes?.rateOf?.("consumer_byte_rate", clientId)
+  const rate = client.takeBytes.rateOf("consumer_byte_rate", clientId)
   return rate === undefined ? bytesMax : Math.min(bytesMax, Math.ceil(rate * answerSecondsMax))
 }

@@ -43,8 +43,6 @@ import {
 import { GroupOffsets, type OffsetPlace } from "./core/GroupOffsets.js"
 import { type CommittedOffset, encodeGroup, encodeOffset, groupKey, isStorable, offsetKey } from "./core/GroupRecords.js"
 
-export { defaultGroupLimits, type GroupCoordinatorLimits }
-
 export interface OffsetCommit extends OffsetPlace {
   readonly committed: CommittedOffset
   /** The result of `offsetRecord`, if the caller has made it ahead. `committed.topicId` must then be the current id of the topic. */

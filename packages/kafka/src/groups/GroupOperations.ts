@@ -3,7 +3,7 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Coordinators } from "./Coordinators.js"
-import type { GroupMember, OffsetChange, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
+import type { GroupMember, OffsetChange } from "@effectmq/schemas/admin/Groups"
 import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
@@ -15,34 +15,13 @@ import * as Effect from "effect/Effect"
 import { readAssignedPartitions } from "./core/ConsumerProtocol.js"
 import { heldKeys } from "./core/GroupState.js"
 import { topicsOf } from "./core/PartitionKey.js"
-import { removeGroup } from "./removeGroup.js"
-import { LagReader } from "./lag/LagReader.js"
+import { removeGroup, type PendingGroupOffsets } from "./removeGroup.js"
+import { LagReader, type GroupProgress, type PartitionProgress } from "./lag/LagReader.js"
 import { fenceShares } from "./shareStore.js"
-import type { PendingOffsets } from "../transactions/PendingOffsets.js"
 import { TimestampSearch } from "../records/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitStamp } from "./core/GroupOffsets.js"
 import type { Group, OffsetCommit } from "./GroupCoordinator.js"
-
-/** How far a group is in one partition. */
-export interface PartitionProgress {
-  readonly topic: string
-  readonly partition: number
-  /** The next record that it reads. */
-  readonly offset: number
-  /** One past the last record. */
-  readonly endOffset: number
-  /** Records that it has not read. */
-  readonly lag: number
-  readonly committedMs: number
-}
-
-export interface GroupProgress {
-  /** Of `partitions`. */
-  readonly lag: number
-  readonly partitions: ReadonlyArray<PartitionProgress>
-  readonly unavailable: ReadonlyArray<UnavailablePartition>
-}
 
 /** Where a group continues: at an offset, at the first record that is not older than a time, or at a distance from its committed offset. */
 export type ResetTarget =
@@ -52,7 +31,7 @@ export type ResetTarget =
   | { readonly to: "shift"; readonly shift: number }
 
 /** Finds the offsets that open transactions have committed for a group, if there are any. */
-export type PendingLookup = (groupId: string) => PendingOffsets | "loading" | undefined
+export type PendingLookup = (groupId: string) => PendingGroupOffsets | "loading" | undefined
 
 export class GroupRefused extends Data.TaggedError("GroupRefused")<{
   readonly reason: "unknownGroup" | "unknownTopic" | "inUse" | "unavailable"

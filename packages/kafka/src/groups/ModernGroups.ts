@@ -11,7 +11,6 @@ import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
-  type GroupLimits,
   type JoinRequest,
   type JoinResult,
   joinRefused,
@@ -19,6 +18,7 @@ import {
   type SyncResult,
   syncRefused
 } from "./core/GroupMessages.js"
+import type { GroupLimits } from "../options/GroupCoordinatorLimits.js"
 import { encodeGroup, groupKey } from "./core/GroupRecords.js"
 import type { Records, Written } from "./CoordinatorLog.js"
 import type { CountedGroup, GroupMemory } from "./GroupMemory.js"

@@ -2,7 +2,7 @@
  * The configs of a group, which Kafka's admin calls keep in the metadata. The group need not exist.
  */
 import { configsKey, type Image } from "@effectmq/metadata/core/image/Image"
-import type { GroupCoordinatorLimits } from "./GroupCoordinator.js"
+import type { GroupCoordinatorLimits } from "../options/GroupCoordinatorLimits.js"
 import { configType, isWhole } from "../configs/ConfigDefinition.js"
 import type { ModernType } from "./core/GroupState.js"
 

@@ -4,12 +4,16 @@
 import type { GroupCoordinator } from "./GroupCoordinator.js"
 import { afterWrites } from "./afterWrites.js"
 import type { Written } from "./CoordinatorLog.js"
-import type { PendingOffsets } from "../transactions/PendingOffsets.js"
+
+/** The offsets that open transactions have committed. Without `places`, all offsets of the group are removed. */
+export interface PendingGroupOffsets {
+  remove(groupId: string, places: undefined, done: Written): void
+}
 
 /** Returns the reason for a refusal; otherwise `done` follows. A group that has only pending offsets counts as existing. */
 export const removeGroup = (
   groups: Pick<GroupCoordinator, "remove">,
-  pending: PendingOffsets | undefined,
+  pending: PendingGroupOffsets | undefined,
   groupId: string,
   done: Written
 ): ReturnType<GroupCoordinator["remove"]> => {

@@ -1,7 +1,14 @@
 /**
- * The limits of a `GroupCoordinator`, which exports them.
+ * The limits of a group coordinator and of its groups.
  */
-import type { GroupLimits } from "../groups/core/GroupMessages.js"
+
+export interface GroupLimits {
+  readonly membersPerGroupMax: number
+  /** The limit on the partitions of all topics that the members of a consumer group (KIP-848) or share group subscribe to; 200,000. */
+  readonly partitionsPerGroupMax?: number | undefined
+  /** How long a group that was empty waits for more members before it assigns. */
+  readonly initialRebalanceDelayMs: number
+}
 
 export interface GroupCoordinatorLimits extends GroupLimits {
   /** What a member may ask for as its session timeout. */

@@ -5,7 +5,7 @@ import type { DelayedLimits } from "@effectmq/messaging/delayed/Delayed"
 import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
 import type * as Result from "effect/Result"
-import { defaultGroupLimits, type GroupCoordinatorLimits } from "../groups/GroupCoordinator.js"
+import { defaultGroupLimits, type GroupCoordinatorLimits } from "./GroupCoordinatorLimits.js"
 import type { TransactionOptions } from "./TransactionOptions.js"
 
 /** Where clients are told to connect; what is not given is as the client came. */

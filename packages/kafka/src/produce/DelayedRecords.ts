@@ -11,7 +11,6 @@ import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { type HeldPorts, HeldRecords, mayWriteHeld } from "@effectmq/messaging/delayed/HeldRecords"
 import { packRecord } from "@effectmq/topics/LogRecord"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
-import { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { ownerOf } from "@effectmq/metadata/core/placement/Placement"
@@ -33,7 +32,6 @@ import { decompressBatchAsync, repackBatch, unpackRecords } from "@effectmq/stor
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type { Call } from "../requests/Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -142,10 +140,9 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
   Effect.gen(function* () {
     const engineName = options.current.engine
     const metadata = yield* Metadata
-    const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
-    const recordRules = () => messaging?.recordRules() ?? new PublishRules()
+    const messaging = yield* Messaging
     const rules: HeldPorts["rules"] = {
-      mayWrite: mayWriteHeld(yield* actorPorts, recordRules),
+      mayWrite: mayWriteHeld(yield* actorPorts, () => messaging.recordRules()),
       heldSettings: { bytesMax: "kafka.delayed.bytesMax", countMax: "kafka.delayed.countMax" },
       heldCountMax: () => options.current.delayed?.countMax ?? defaultLimits.countMax,
       heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax

@@ -9,7 +9,6 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/nodes/rpc/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
-import { versionHas } from "@effectmq/schemas/Features"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "@effectmq/schemas/rpc/KafkaForwardRpcs"
 import * as Effect from "effect/Effect"
@@ -43,9 +42,7 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
   )
   const otherBrokers = () => {
     const image = metadata.image()
-    return [...image.nodesById.values()].filter(
-      ({ nodeId, version }) => nodeId !== transport.nodeId && canServe(image, nodeId) && versionHas(version, "forward-barrier")
-    )
+    return [...image.nodesById.values()].filter(({ nodeId }) => nodeId !== transport.nodeId && canServe(image, nodeId))
   }
   yield* Effect.acquireRelease(
     Effect.sync(() =>

@@ -85,7 +85,7 @@ const guardOf = (client: Client, { mqttFilter, name }: Topic): RecordGuard => {
   if (mqttFilter === undefined) return { topicOf: () => name, mayUseKey: () => true }
   const named = (key: Buffer | undefined) => streamTopicOf(mqttFilter, name, streamKeyOf({ key }))
   return {
-    topicOf: (key) => client.recordRules?.().judge(named(key)).topic ?? named(key),
+    topicOf: (key) => client.recordRules().judge(named(key)).topic ?? named(key),
     mayUseKey: (key) => mayPublish(client, named(key))
   }
 }

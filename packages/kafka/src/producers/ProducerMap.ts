@@ -159,13 +159,10 @@ export class ProducerMap {
     if (this.packedById !== undefined) yield* this.packedById.joinInSteps()
   }
 
-  /** The producers with their batches before `offset`. The longest silent are left out if merging their batches is not enough or not allowed. */
-  encoded(
-    offset: number,
-    { bytesMax, mayMerge = true }: { readonly bytesMax: number; readonly mayMerge?: boolean }
-  ): EncodedProducers {
+  /** The producers with their batches before `offset`. The longest silent are left out if merging their batches is not enough. */
+  encoded(offset: number, { bytesMax }: { readonly bytesMax: number }): EncodedProducers {
     const recent = Array.from(this.recentById.values(), (producer) => pack(before(producer, offset)))
-    if (mayMerge) finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
+    finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
     const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
     const settledRunOf = (block: PackedBlock): Run =>
       block.offsetMax < offset

@@ -8,13 +8,11 @@
  * |                 | firstSequence, lastSequence, baseOffset, lastOffset                                                    |
  * |                 | then, optionally: startOffset of the index of transactions, open: count, then of                       |
  * |                 | each producerId, firstOffset; aborted: count, then of each producerId, firstOffset, lastOffset         |
- * |                 | then, optionally: 1 if that list is complete. Releases up to 0.8.0 ignore this and never write it      |
+ * |                 | then, optionally: 1 if that list is complete. Releases up to 0.8.0 did not write this                  |
  * | /ids            | version, the first producer id that was never given                                                    |
  * | /leader         | never has a value: release 0.7.0 wrote tombstones of it, which are ignored                             |
  *
  * A negative baseOffset marks an entry that stands for several consecutive batches, and is minus the number of sequences in the last of them.
- * Releases up to 0.8.0 take such an entry for one batch, so they accept the producer's next batch and refuse a retry as out of order.
- * Batches are therefore merged only when no node runs such a release.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"

@@ -14,8 +14,6 @@ import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { ProducerMap } from "./ProducerMap.js"
 import { findCopy, type ProducerState, type SequencedBatch } from "./ProducerState.js"
 
-export type { ProducerState, SequencedBatch }
-
 export interface ProducerLimits {
   /** Producers that one partition remembers. */
   readonly producersPerPartitionMax: number

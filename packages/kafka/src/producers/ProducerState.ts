@@ -138,16 +138,13 @@ export class EncodedProducers implements Iterable<ProducerState> {
     return new EncodedProducers(length, reader.buffer.subarray(start, reader.position))
   }
 
-  /** Leaves out the first producers for as long as `isStale` holds, but keeps at least `countMin` and at most `countMax`. */
-  withoutStale(
-    { countMax, countMin }: { readonly countMin: number; readonly countMax: number },
-    isStale: (seenMs: number) => boolean
-  ): EncodedProducers {
+  /** Leaves out the first producers for as long as `isStale` holds, but keeps at least `countMin`. */
+  withoutStale(countMin: number, isStale: (seenMs: number) => boolean): EncodedProducers {
     const reader = new ByteReader(this.bytes)
     let [length, start] = [this.length, 0]
     for (; length > countMin; length--) {
       skipVarlongs(reader, 2)
-      if (!isStale(reader.varlong()) && length <= countMax) break
+      if (!isStale(reader.varlong())) break
       skipVarlongs(reader, 1)
       skipVarlongs(reader, 4 * reader.varlong())
       start = this.bytes.length - reader.remaining

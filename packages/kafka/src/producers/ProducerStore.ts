@@ -91,8 +91,6 @@ export class ProducerStore implements ProducerTableHost {
   readonly ids: ProducerIds
   private tierRetryMs = Number.NEGATIVE_INFINITY
   isHeapFull: () => boolean = () => false
-  /** False while a snapshot may be read by a node that does not understand merged batches. */
-  mayMerge: () => boolean = () => true
 
   private constructor(
     private readonly shard: Shard,
@@ -191,7 +189,7 @@ export class ProducerStore implements ProducerTableHost {
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
-        yield* prepareSnapshot(table, this.shard, this.mayMerge())
+        yield* prepareSnapshot(table, this.shard)
         due.push(table)
         entries += sequences.size
       }
@@ -245,7 +243,7 @@ export class ProducerStore implements ProducerTableHost {
     let entries = 0
     for (const { offset, table } of this.keptByKey.values()) {
       if (!table.isKept || table.shard.committedOffset() === offset) continue
-      yield* prepareSnapshot(table, this.shard, this.mayMerge())
+      yield* prepareSnapshot(table, this.shard)
       due.push(table)
       entries += 1 + table.sequences.size
       if (entries < entriesPerStep) continue
@@ -290,7 +288,7 @@ export class ProducerStore implements ProducerTableHost {
     if (kept === undefined) return this.snapshotsByKey.get(key)
     const { table, unfinished } = kept
     if (unfinished !== undefined) return encodeProducerSnapshot({ ...unfinished.snapshot, topicId: table.topicId })
-    return encodeProducerSnapshot(takeSnapshot(table, snapshotBytesMax, this.mayMerge()))
+    return encodeProducerSnapshot(takeSnapshot(table, snapshotBytesMax))
   }
 
   /** Drops the table of a partition that another shard group now owns. A snapshot is kept in case the partition returns. */
@@ -351,7 +349,7 @@ export class ProducerStore implements ProducerTableHost {
     const own = found?.topicId === topicId ? found : undefined
     const stored = yield* decode(shard.snapshotSlot?.()?.read())
     const newest = stored !== undefined && stored.offset > (own?.offset ?? -1) ? stored : own
-    // Another node may have failed before it stored the first snapshot, or may have run 0.6.0.
+    // Another node may have failed before it stored the first snapshot, and release 0.6.0 stored none.
     const snapshot = newest ?? (isShared ? withoutHistory(tailOffset(shard)) : undefined)
     const recovery = snapshot && { shard, snapshot, isVolatile, limits: this.limits, nowMs: this.time.nowMs() }
     const recovered = recovery && (yield* this.recover(recovery))
@@ -427,13 +425,13 @@ export class ProducerStore implements ProducerTableHost {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
       if (table.unrecoveredOffset !== undefined || !this.isCurrent(table)) continue
-      const snapshot = takeSnapshot(table, bytesMax, this.mayMerge())
+      const snapshot = takeSnapshot(table, bytesMax)
       const value = encodeProducerSnapshot(snapshot)
       if (this.builder.sizeBytes + value.length > bytesMax) append()
       this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
       const isCopied = slot !== undefined && done === undefined
-      const copy = isCopied ? encodeProducerSnapshot(abridge(snapshot, this.time.nowMs(), this.mayMerge())) : undefined
+      const copy = isCopied ? encodeProducerSnapshot(abridge(snapshot, this.time.nowMs())) : undefined
       if (copy !== undefined) slot?.write(copy)
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY

@@ -14,7 +14,8 @@ import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import * as Data from "effect/Data"
 import { LazyMap, LazySet } from "../LazyCollections.js"
-import type { ProducerSequences, SequencedBatch, SequenceProblem } from "./ProducerSequences.js"
+import type { ProducerSequences, SequenceProblem } from "./ProducerSequences.js"
+import type { SequencedBatch } from "./ProducerState.js"
 
 /** The batch was not stored: its producer must begin anew, or is not the newest of its kind. */
 export class SequenceRefused extends Data.TaggedError("SequenceRefused")<{ readonly reason: SequenceProblem }> {}

@@ -18,11 +18,11 @@ const sharedUnmergedBytesMax = 1024 * 1024
 export const storedBytesMaxOf = (store: Shard): number => Math.min(snapshotBytesMax, batchLimitsOf(store).sharedBytesMax)
 
 /** Works ahead of a snapshot, which would otherwise have to merge many batches and join many producers in one turn. */
-export function* prepareSnapshot(table: ProducerTable, store: Shard, mayMerge: boolean): Generator<void> {
+export function* prepareSnapshot(table: ProducerTable, store: Shard): Generator<void> {
   if (table.unrecoveredOffset !== undefined) return
   const bytesMax = table.shard.snapshotSlot?.() === undefined ? 0.75 * storedBytesMaxOf(store) : sharedUnmergedBytesMax
   const { producersById } = table.sequences
-  if (mayMerge) yield* producersById.mergeInSteps(table.settledOffset, bytesMax)
+  yield* producersById.mergeInSteps(table.settledOffset, bytesMax)
   yield* producersById.joinInSteps()
 }
 
@@ -34,13 +34,13 @@ const otherBytesMax = 1024
  * Describes only what is durable, so it stays right whatever becomes of the writes in flight. To stay within `bytesMax`, it merges the
  * batches of the longest silent producers, and then leaves such producers out. The producers keep at least half of `bytesMax`.
  */
-export const takeSnapshot = (table: ProducerTable, bytesMax: number, mayMerge = true): ProducerSnapshot<EncodedProducers> => {
+export const takeSnapshot = (table: ProducerTable, bytesMax: number): ProducerSnapshot<EncodedProducers> => {
   const offset = table.settledOffset
   const { aborted, firstOpenOffset, startOffset } = table.transactions
   const all = Number.isFinite(firstOpenOffset) ? [...table.transactions.firstOffsetsByProducer] : []
   const open = all.filter(([, firstOffset]) => firstOffset < offset)
   const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
-  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, mayMerge })
+  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room })
   return { topicId: table.topicId, offset, producers, transactions: { startOffset, open, aborted, isComplete: true } }
 }
 
@@ -49,8 +49,7 @@ const sharedPauseMs = 60_000
 
 /**
  * Whether a snapshot has to get ahead of compaction. Compaction keeps a producer's last batch at least until the batch's timestamp is as old
- * as the default expiry of producers. The timestamps of a backfill are that old from the start, and a replica that runs 0.8.0 or earlier
- * then keeps the batch for only one pass.
+ * as the default expiry of producers. The timestamps of a backfill are that old from the start.
  */
 const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, nowMs: number): boolean =>
   compacts(table.retention.cleanup ?? "delete") &&
@@ -90,24 +89,17 @@ export const isSnapshotDue = ({ copyBytes = 0, offset, savedAtMs, table }: Saved
 }
 
 const entriesKept = 1000
-/** The limit for an object store while batches may not be merged. */
-const unmergedProducersMax = 10_000
 
 /**
  * An object store rewrites the snapshot with each manifest. It gets all open transactions and all producers that may
  * still retry, and only the newest aborted ranges and idle producers.
  */
-export const abridge = (
-  snapshot: ProducerSnapshot<EncodedProducers>,
-  nowMs: number,
-  mayMerge: boolean
-): ProducerSnapshot<EncodedProducers> => {
+export const abridge = (snapshot: ProducerSnapshot<EncodedProducers>, nowMs: number): ProducerSnapshot<EncodedProducers> => {
   const { producers, transactions } = snapshot
-  const counts = { countMin: entriesKept, countMax: mayMerge ? Number.POSITIVE_INFINITY : unmergedProducersMax }
   const lastDropped = transactions?.aborted.at(-entriesKept - 1)
   return {
     ...snapshot,
-    producers: producers.withoutStale(counts, (seenMs) => nowMs - postponedMs(seenMs) - seenMs >= retriedMsMax),
+    producers: producers.withoutStale(entriesKept, (seenMs) => nowMs - postponedMs(seenMs) - seenMs >= retriedMsMax),
     transactions:
       transactions === undefined || lastDropped === undefined
         ? transactions

@@ -10,7 +10,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { ApiTable, RequestOf, ResponseOf } from "../codec/ApiTable.js"
-import type { Fields } from "../codec/Field.js"
+import type { Fields } from "../codec/Struct.js"
 import type { PendingAnswer } from "./PendingAnswer.js"
 import type { Client, Session } from "../sessions/Session.js"
 

@@ -115,7 +115,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.stepped = undefined
     const hasLeft = reason === "peer-closed" || reason === "peer-reset" || (reason === "drain" && this.isStopping)
     if (!hasLeft || this.session.sasl !== undefined) return this.release()
-    if (this.session.droppedRequests !== undefined) this.context.finishing?.add(this)
+    if (this.session.droppedRequests !== undefined) this.context.finishing.add(this)
     this.waiting = this.waiting.filter(isProduce)
     if (this.begun[0]?.served.table !== produce.table) this.cancelBegun()
     this.advance()
@@ -144,13 +144,13 @@ export class KafkaConnection implements ConnectionHandler {
 
   /** Clients that lose their login are disconnected in steps. Until then, no request of theirs begins or is answered. */
   private closeIfRevoked(): boolean {
-    if (this.context.login.admits?.(this.session) !== false) return false
+    if (this.context.login.admits(this.session)) return false
     this.close("closed-by-broker")
     return true
   }
 
   private release(): void {
-    this.context.finishing?.delete(this)
+    this.context.finishing.delete(this)
     noteDropped(this, this.waiting.filter(isProduce).length)
     this.waiting = []
     this.stopLogin?.()

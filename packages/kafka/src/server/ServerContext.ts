@@ -28,7 +28,7 @@ export interface ServerContext {
   readonly sasl: SaslService
   readonly packets?: PacketWatches | undefined
   /** The connections that have ended and still have Produce requests with acks=0 to handle. */
-  readonly finishing?: Set<object>
+  readonly finishing: Set<object>
   readonly memory: UnfinishedRequests
   /** Lent to whoever writes an answer, for as long as that takes. */
   readonly writer: WireWriter

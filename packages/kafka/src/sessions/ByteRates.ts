@@ -14,7 +14,7 @@ export type QuotaKey = (typeof quotaKeys)[number]
 export interface TakeBytes {
   (key: QuotaKey, clientId: string, bytes: number): number
   /** Bytes a second; undefined without a quota. */
-  readonly rateOf?: (key: QuotaKey, clientId: string) => number | undefined
+  readonly rateOf: (key: QuotaKey, clientId: string) => number | undefined
 }
 
 interface Quota {
@@ -67,7 +67,7 @@ export class ByteRates {
       }
       return known.quotas[quotaKeys.indexOf(key)]
     }
-    const take: TakeBytes = (key, clientId, bytes) => {
+    const take = (key: QuotaKey, clientId: string, bytes: number): number => {
       const quota = current(key, clientId)
       return quota === undefined ? 0 : Math.min(this.bucketOf(quota).take(this.uptimeMs(), bytes), 2 ** 31 - 1)
     }

@@ -17,7 +17,6 @@ import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { batchBaseOffset, batchCompression } from "@effectmq/schemas/record/RecordBatch"
 import { unpackedInlineBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { RecordDraft, type RecordGuard } from "../records/RecordDraft.js"
 
 /** Deliveries that wait for a commit; beyond it those of the consumer that has waited longest are forgotten. */
@@ -128,8 +127,8 @@ export class ConsumerTraces {
 export const makeConsumerTraces = Effect.gen(function* () {
   const traces = new ConsumerTraces(yield* Spans)
   const [nodes, groups] = [yield* brokerNodes, yield* brokerGroups]
-  const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
-  if (nodes === undefined || groups === undefined || metadata === undefined) return traces
+  const metadata = yield* Metadata
+  if (nodes === undefined || groups === undefined) return traces
   const peers = yield* NodeRpcBrief.serve(KafkaTraceRpcs, kafkaTraceChannel, {
     Committed: (commit) => traces.acknowledge(commit)
   }).pipe(

@@ -26,11 +26,11 @@ export interface Client {
   /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
   /** By which its records on bound topics reach subscribers. */
-  readonly recordRules?: (() => PublishRules) | undefined
+  readonly recordRules: () => PublishRules
   readonly pipeline?: Pipeline | undefined
-  readonly traces?: ConsumerTraces | undefined
+  readonly traces: ConsumerTraces
   /** Counts against its quotas. */
-  readonly takeBytes?: TakeBytes | undefined
+  readonly takeBytes: TakeBytes
   /** The topics of its tenant. */
   readonly topics: TenantTopics
   /** The consumer groups of its tenant. */
@@ -40,7 +40,7 @@ export interface Client {
   /** Whether it may change and delete topics and groups. */
   isManager(): boolean
   /** Whether the broker has only anonymous clients. See `AuthenticatorService.isAnonymousOnly`. */
-  isAnonymousOnly?(): boolean
+  isAnonymousOnly(): boolean
   /** Audits a request that is refused because it is for superusers and administrators. What rules refuse, `permissions` audit. */
   readonly auditDenial?: ((api: string, target?: string) => void) | undefined
 }

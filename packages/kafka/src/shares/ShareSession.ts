@@ -30,6 +30,9 @@ export const sessionEpochs = { open: 0, close: -1 } as const
 
 const notHeld = failed(ErrorCode.invalidRecordState, "the member does not hold one of the records: its lock may have ended")
 
+/** The measured memory of a partition in a session that waits for records. `kafka.groups.unsettledRecordsMax` limits that of its records. */
+const sharePartitionBytes = 2048
+
 let sessionCount = 0
 
 export class ShareSession {
@@ -55,7 +58,7 @@ export class ShareSession {
   chargePlaces(): boolean {
     const more = Math.max(this.fetched.size, this.entered.size) - this.chargedPlaces
     if (more <= 0) return true
-    const bytes = more * this.shares.partitionBytes()
+    const bytes = more * sharePartitionBytes
     if (this.chargedPlaces + more > this.connection.elementsMax || !this.connection.takeMemory(bytes)) {
       this.close()
       return false

@@ -5,7 +5,6 @@ import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { makeSlicesOf } from "@effectmq/messaging/scheduling/makeSlices"
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantMap } from "@effectmq/metadata/views/TenantMap"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -18,7 +17,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { Broker } from "../cluster/Broker.js"
-import { shardGroupOf } from "../cluster/GroupSlots.js"
+import { consumerShardGroupOf } from "@effectmq/metadata/core/placement/Placement"
 import { Groups } from "../groups/Groups.js"
 import type { Partition } from "../topics/Partition.js"
 import { Topics } from "../topics/Topics.js"
@@ -34,17 +33,12 @@ export interface SharesService {
   settings(tenant: string, groupId: string): ShareSettings
   /** The caller enters it in the same turn. */
   open(partition: Partition, groupId: string): SharePartition
-  /** What a partition of a session counts in the memory budget. */
-  partitionBytes(): number
   /** The limit on the sessions of one connection. */
   sessionsMax(): number
 }
 
 export class Shares extends Context.Service<Shares, SharesService>()("@effectmq/kafka/Shares") {}
 
-/** The measured memory of a partition in a session that waits for records. `kafka.groups.unsettledRecordsMax` limits that of its records. */
-const sharePartitionBytes = 2048
-const earlierSharePartitionBytes = 1024
 /** About the memory of an unsettled record. */
 const unsettledRecordBytes = 150
 /** A partition may have this many unsettled records even if other groups have used up the memory for them. */
@@ -81,7 +75,7 @@ const make = Effect.gen(function* () {
   }
 
   const queueOf = (tenant: string, groupId: string): ShareCallQueue => {
-    const shardGroup = shardGroupOf(metadata.image(), tenant, groupId)
+    const shardGroup = consumerShardGroupOf(metadata.image(), tenant, groupId)
     const queue = queuesByShardGroup.get(shardGroup) ?? new ShareCallQueue()
     queuesByShardGroup.set(shardGroup, queue)
     return queue
@@ -111,7 +105,7 @@ const make = Effect.gen(function* () {
     { groupId, tenant }: Pick<LoadShareCall, "groupId" | "tenant">,
     call: (coordinator: NonNullable<ReturnType<typeof at>>) => Effect.Effect<A, E>
   ): Effect.Effect<A | "unavailable"> => {
-    const coordinator = at(shardGroupOf(metadata.image(), tenant, groupId))
+    const coordinator = at(consumerShardGroupOf(metadata.image(), tenant, groupId))
     if (coordinator === undefined) return Effect.succeed("unavailable")
     // The handlers have their own time limit, and do not fail.
     return coordinator === handlers ? Effect.orDie(call(coordinator)) : orUnavailable(call(coordinator))
@@ -163,11 +157,9 @@ const make = Effect.gen(function* () {
     return share
   }
 
-  const partitionBytes = () => (hasChange(metadata.image(), "share-overhead") ? sharePartitionBytes : earlierSharePartitionBytes)
-
   const sessionsMax = () => options.current.shareSessionsPerConnectionMax ?? limits.shareSessionsMax
 
-  return Shares.of({ settings, open, partitionBytes, sessionsMax })
+  return Shares.of({ settings, open, sessionsMax })
 })
 
 export const layer: Layer.Layer<Shares, never, Broker | Metadata | Topics | Groups | Meters> = Layer.effect(Shares, make)

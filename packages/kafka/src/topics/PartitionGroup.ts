@@ -1,7 +1,6 @@
 /**
  * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { makeTenantRetirement } from "@effectmq/metadata/views/TenantRetirement"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -69,7 +68,6 @@ export const activatePartitions = (
         if (tenant !== defaultTenant) store.ids.inheritedEnd = endOfDefault
         store.configure(limits.current)
         store.isHeapFull = () => heap.nearlyFull() !== undefined
-        store.mayMerge = () => metadata === undefined || clusterHas(metadata.image(), "merged-batches")
         producersByTenant.set(tenant, store)
         return store
       })

@@ -5,7 +5,6 @@
  */
 import type { DestinationSources } from "@effectmq/eventsource/deduplication/DestinationSources"
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Ownership } from "@effectmq/cluster/ownership/Ownership"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
@@ -244,14 +243,6 @@ export class TenantTopics {
     })
   }
 
-  get uploadsEarly(): boolean {
-    return hasChange(this.metadata.image(), "early-uploads")
-  }
-
-  get keepsEarlierDefaults(): boolean {
-    return hasChange(this.metadata.image(), "earlier-defaults")
-  }
-
   get hasObjectStore(): boolean {
     return this.groups.all()[0]?.engines.all.some(({ isShared }) => isShared) === true
   }
@@ -342,11 +333,6 @@ export class TenantTopics {
   applyChanges(names: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
     return this.opening.exclusive(this.whenChanged(names))
   }
-
-  /** @deprecated Use `applyChanges`, which looks only at the topics that have changed. */
-  readonly changed: Effect.Effect<void, StorageError> = Effect.suspend(() =>
-    this.applyChanges([...this.partitionsByTopic.keys()])
-  )
 
   /** By topic, the partitions of this node in which something may be stored; asking makes none. */
   stored(topics: ReadonlyArray<Topic>): Effect.Effect<ReadonlyMap<string, ReadonlySet<number>>, StorageError> {

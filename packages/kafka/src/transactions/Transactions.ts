@@ -3,10 +3,8 @@
  * coordinator is in the shard group of that slot. docs/architecture/transactions.md has the whole way.
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { type Activations, register } from "@effectmq/cluster/ShardGroups"
-import type { Image } from "@effectmq/metadata/core/image/Image"
-import { sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
+import { sharesPartitions, consumerShardGroupOf } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantMap } from "@effectmq/metadata/views/TenantMap"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -27,7 +25,6 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { isStorable } from "../groups/core/GroupRecords.js"
-import { shardGroupOf } from "../cluster/GroupSlots.js"
 import { Groups } from "../groups/Groups.js"
 import type { KafkaOptions } from "../options/KafkaOptions.js"
 import { defaultTransactionOptions, type TransactionOptions } from "../options/TransactionOptions.js"
@@ -56,9 +53,6 @@ export interface TransactionsService {
 
 export class Transactions extends Context.Service<Transactions, TransactionsService>()("@effectmq/kafka/Transactions") {}
 
-/** A node of an earlier release would store no marker, and give its readers aborted records. */
-export const hasTransactions = (image: Image): boolean => clusterHas(image, "transactions")
-
 const unavailable: Enlisted = { errorCode: ErrorCode.coordinatorNotAvailable, serial: 0 }
 /** Longer than a write waits for its replicas. */
 const callTimeoutMs = 25_000
@@ -76,7 +70,7 @@ const make = (live: Live<KafkaOptions>) =>
 
     const hostOf: TransactionsService["hostOf"] = (tenant, name) => {
       const image = metadata.image()
-      return sharesPartitions(image) ? local?.get(shardGroupOf(image, tenant, name)) : local?.all()[0]
+      return sharesPartitions(image) ? local?.get(consumerShardGroupOf(image, tenant, name)) : local?.all()[0]
     }
 
     const fence: TransactionsService["fence"] = (tenant) => {
@@ -91,7 +85,6 @@ const make = (live: Live<KafkaOptions>) =>
         if (!isStorable(id)) return Effect.succeed("invalidRequest")
         const host = hostOf(tenant, id)
         if (host === undefined) return Effect.succeed("notCoordinator")
-        if (command.kind !== "end" && !hasTransactions(metadata.image())) return Effect.succeed("coordinatorNotAvailable")
         return Effect.matchEffect(host.open(tenant), {
           onSuccess: ({ coordinator }) =>
             awaitCallback<Reply>((resume) =>
@@ -164,8 +157,7 @@ const make = (live: Live<KafkaOptions>) =>
 
     const enlist: TransactionsService["enlist"] = (call) =>
       Effect.suspend(() => {
-        const image = metadata.image()
-        const calls = hasTransactions(image) ? at(shardGroupOf(image, call.tenant, call.transactionalId)) : undefined
+        const calls = at(consumerShardGroupOf(metadata.image(), call.tenant, call.transactionalId))
         return calls === undefined ? Effect.succeed(unavailable) : Effect.orElseSucceed(calls.Enlist(call), () => unavailable)
       })
 

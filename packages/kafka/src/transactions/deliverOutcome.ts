@@ -5,12 +5,11 @@ import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
-import { leaderEpochOf, ownerOf } from "@effectmq/metadata/core/placement/Placement"
+import { leaderEpochOf, ownerOf, consumerShardGroupOf } from "@effectmq/metadata/core/placement/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { NodeCallFailed } from "@effectmq/network/nodes/rpc/NodeCallFailed"
 import type { Participant, SettleCall } from "@effectmq/schemas/rpc/TransactionRpcs"
 import * as Effect from "effect/Effect"
-import { shardGroupOf } from "../cluster/GroupSlots.js"
 import type { Producer, Transaction } from "./core/Transaction.js"
 
 export interface DeliveryPorts {
@@ -28,7 +27,7 @@ interface Location {
 /** undefined for a partition that the image does not have. */
 export const locate = (image: Image, tenant: string, participant: Participant): Location | undefined => {
   if ("groupId" in participant) {
-    const shardGroupId = shardGroupOf(image, tenant, participant.groupId)
+    const shardGroupId = consumerShardGroupOf(image, tenant, participant.groupId)
     return { shardGroupId, epoch: groupOf(image, shardGroupId)?.epoch ?? 0 }
   }
   const { partition } = participant

@@ -2,7 +2,7 @@
  * A table as a line of facts.txt, so that the two can be compared; `makeFacts.mjs` says how it is written.
  */
 import type { ApiTable } from "../../src/codec/ApiTable.js"
-import type { Field, Fields } from "../../src/codec/Field.js"
+import type { Field, Fields } from "../../src/codec/Struct.js"
 
 type Range = readonly [first: number, last: number]
 

@@ -2,8 +2,7 @@
  * A message with random values in the fields that a version has, and the defaults in the others: as it is read back.
  */
 import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
-import type { Field } from "../../src/codec/Field.js"
-import type { Struct } from "../../src/codec/Struct.js"
+import type { Struct, Field } from "../../src/codec/Struct.js"
 
 /** From 0 up to but not `end`. */
 export const below = (random: SeededRandom, end: number): number => Math.floor(random.next() * end)

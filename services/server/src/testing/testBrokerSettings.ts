@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import { amqpOptions } from "@effectmq/amqp/server/AmqpSettings"
-import { kafkaOptions } from "@effectmq/kafka/KafkaProtocol"
+import { kafkaOptions } from "@effectmq/kafka/options/KafkaSettings"
 import { mqttOptions } from "@effectmq/mqtt/MqttProtocol"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"

@@ -4,11 +4,10 @@
  */
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import { connectorSetting, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
-import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isConnectorTopic, unmarkedCopyStateOf } from "@effectmq/security/acl/core/connectorTopics"
 import { configType, settingOf } from "../../configs/ConfigDefinition.js"
 import { type ShownConfig, source } from "../../configs/describeConfigs.js"
-import type { SourceConfig } from "../../mirror/core/copiedConfigs.js"
 
 export const isOrdinaryNamesake = (image: Image, topic: Topic): boolean =>
   topic.name.startsWith(ownTopicPrefix) &&
@@ -22,9 +21,3 @@ export const showConnectorMark = (image: Image, topic: Topic): ReadonlyArray<Sho
     ? []
     : [{ name: connectorSetting, value, ...fixed, documentation: "The connector that owns this topic." }]
 }
-
-export const connectorMarkIn = (configs: ReadonlyArray<SourceConfig>): ReadonlyArray<TopicSetting> =>
-  configs.flatMap(({ name, value }) => (name === connectorSetting && value ? [{ key: name, value }] : []))
-
-export const isOrdinaryIn = (configs: ReadonlyArray<SourceConfig>): boolean =>
-  configs.some(({ name, value }) => name === connectorSetting && value === "")

@@ -9,7 +9,6 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { configType } from "../../configs/ConfigDefinition.js"
 import { type ShownConfig, source } from "../../configs/describeConfigs.js"
-import { stopReasonOf } from "../../mirror/history/undecided.js"
 
 export const originConfigName = "effectmq.mirror.origin"
 
@@ -28,7 +27,8 @@ export const parseOrigin = (text: string | null | undefined): Origin | undefined
 /** A topic that was stopped or never checked has none, because its records may not be the source's. */
 export const originOf = (image: Image, topic: Topic): Origin | undefined => {
   const state = mirrorStateOf(image, topic)
-  if (state?.seals === undefined || stopReasonOf(state) !== undefined || state.unchecked !== undefined) return undefined
+  if (state?.seals === undefined) return undefined
+  if (state.stopped !== undefined || state.undecidedAt !== undefined || state.unchecked !== undefined) return undefined
   if (activeMirrorOf(image, topic) !== undefined) return undefined
   return {
     clusterId: state.sourceClusterId,

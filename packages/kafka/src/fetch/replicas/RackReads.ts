@@ -1,7 +1,6 @@
 /**
  * Fetches of consumers that name their rack [KIP-392]. A leader sends such a consumer to a follower in that rack, and the follower serves it.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
@@ -68,10 +67,9 @@ export class RackReader {
 
   constructor(private readonly host: RackReadsHost) {}
 
-  /** Returns the rack-aware reader for one request, or undefined while a node of an earlier release is registered. */
-  readerFor(rackId: string, { session }: Call): typeof readEntry | undefined {
+  /** Returns the rack-aware reader for one request. */
+  readerFor(rackId: string, { session }: Call): typeof readEntry {
     const { broker, metadata } = this.host
-    if (!clusterHas(metadata.image(), "follower-fetch")) return undefined
     const nearby = broker
       .brokers(session.connection)
       .flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))

@@ -14,7 +14,6 @@ import { LazyMap, LazySet } from "../../LazyCollections.js"
 import {
   type Answer,
   type GroupError,
-  type GroupLimits,
   type GroupOutput,
   type GroupState,
   type JoinRequest,
@@ -27,6 +26,7 @@ import {
   type SyncResult,
   syncRefused
 } from "./GroupMessages.js"
+import type { GroupLimits } from "../../options/GroupCoordinatorLimits.js"
 import { entryBytes, memberBytes } from "./groupBytes.js"
 import { GroupMembers, type Member, metadataOf, offersTheSame } from "./GroupMembers.js"
 import type { StoredGroup } from "./GroupRecords.js"

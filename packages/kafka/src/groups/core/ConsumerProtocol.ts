@@ -2,8 +2,8 @@
  * What classic consumers put into JoinGroup and get from SyncGroup. A newer version is read as the newest known: versions only add fields.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { array, bytes, type Fields, int32, nullable, type Received, since, string } from "../../codec/Field.js"
-import { Struct } from "../../codec/Struct.js"
+import { array, bytes, int32, nullable, type Received, since, string } from "../../codec/Field.js"
+import { Struct, type Fields } from "../../codec/Struct.js"
 import { WireReader } from "../../codec/WireReader.js"
 import { WireWriter } from "../../codec/WireWriter.js"
 import { limits } from "../../limits.js"

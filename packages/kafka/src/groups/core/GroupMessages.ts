@@ -111,14 +111,6 @@ export const syncRefused = (error: GroupError): SyncResult => ({
 
 export type GroupState = "empty" | "preparing" | "completing" | "stable"
 
-export interface GroupLimits {
-  readonly membersPerGroupMax: number
-  /** The limit on the partitions of all topics that the members of a consumer group (KIP-848) or share group subscribe to; 200,000. */
-  readonly partitionsPerGroupMax?: number | undefined
-  /** How long a group that was empty waits for more members before it assigns. */
-  readonly initialRebalanceDelayMs: number
-}
-
 /** What a store was for; given back to `stored`. */
 export type StorePurpose =
   | { readonly kind: "state" }

@@ -21,7 +21,7 @@ export interface CommittedOffset {
   readonly leaderEpoch: number
   readonly metadata: string
   readonly committedMs: number
-  /** Absent in offsets of release 0.6.0 and earlier, which do not read this field. */
+  /** Absent in offsets that release 0.6.0 or earlier has stored. */
   readonly topicId?: number
 }
 

@@ -1,12 +1,16 @@
 /**
  * A classic group as others see it: a member that has joined, and the log.
  */
-import type { ClassicGroup } from "./ClassicGroup.js"
 import type { JoinResult } from "./GroupMessages.js"
-import { type Member, metadataOf } from "./GroupMembers.js"
+import { type Member, metadataOf, type GroupMembers } from "./GroupMembers.js"
 import type { StoredGroup } from "./GroupRecords.js"
 
-type Seen = Pick<ClassicGroup, "generation" | "members" | "protocolName" | "protocolType">
+interface Seen {
+  readonly generation: number
+  readonly members: GroupMembers
+  readonly protocolName: string | undefined
+  readonly protocolType: string | undefined
+}
 
 /** Only the leader is told who else is there. */
 export const joinResultFor = ({ generation, members, protocolName, protocolType }: Seen, { memberId }: Member): JoinResult => {

@@ -9,7 +9,8 @@
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
 import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
-import type { GroupError, GroupLimits, MemberIdentity } from "./GroupMessages.js"
+import type { GroupError, MemberIdentity } from "./GroupMessages.js"
+import type { GroupLimits } from "../../options/GroupCoordinatorLimits.js"
 import { limits as fixedLimits } from "../../limits.js"
 import { limitNames } from "./limitNames.js"
 import { AssignmentRun, isSameTopic, type TopicsByName } from "./AssignmentRun.js"

@@ -15,8 +15,6 @@ import { Pace, type Paced } from "./Pace.js"
 import { type GroupTopic, type PartitionKey, partitionKey, topicIdOfKey } from "./PartitionKey.js"
 import { type Assignee, Seat, type TopicKeys } from "./Seat.js"
 
-export type { Assignee }
-
 /** A step is a look at one member. Below 0 after a run: the result is valid, but may be uneven. */
 export interface AssignorBudget {
   stepsLeft: number

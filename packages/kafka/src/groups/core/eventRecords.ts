@@ -1,6 +1,6 @@
 /**
- * The events of `GroupState` as records of `__consumer_offsets`. Their keys have numbers that Apache Kafka does not use, and earlier releases
- * pass over them. Keys and values are flexible structs of the protocol, so a later release can add tagged fields.
+ * The events of `GroupState` as records of `__consumer_offsets`. Their keys have numbers that Apache Kafka does not use.
+ * Keys and values are flexible structs of the protocol, so a later release can add tagged fields.
  *
  * | key                        | value                                   |
  * | -------------------------- | --------------------------------------- |
@@ -8,20 +8,8 @@
  * | int16 1001, group, member  | `subscriptionFields`                    |
  * | int16 1002, group, member  | `assignmentFields`                      |
  */
-import {
-  array,
-  bool,
-  bytes,
-  type Field,
-  type Fields,
-  int32,
-  int64,
-  nullable,
-  type Received,
-  type Sent,
-  string
-} from "../../codec/Field.js"
-import { Struct } from "../../codec/Struct.js"
+import { array, bool, bytes, int32, int64, nullable, type Received, type Sent, string } from "../../codec/Field.js"
+import { Struct, type Field, type Fields } from "../../codec/Struct.js"
 import { WireReader } from "../../codec/WireReader.js"
 import { WireWriter } from "../../codec/WireWriter.js"
 import type { GroupEvent } from "./GroupState.js"

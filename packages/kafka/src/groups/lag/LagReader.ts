@@ -10,9 +10,9 @@ import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartit
 import * as Effect from "effect/Effect"
 import type { CommittedOffset } from "../core/GroupRecords.js"
 import type { Group } from "../GroupCoordinator.js"
-import type { GroupProgress, PartitionProgress } from "../GroupOperations.js"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
 import { shareLag } from "../core/shareText.js"
+import type { UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 
 /** The work of one turn, counted in committed offsets. It takes about a millisecond. */
 const unitsPerTurn = 10_000
@@ -23,12 +23,30 @@ const topicsPerTurn = 10_000
 /** Partitions whose ends are asked for together. */
 const looksPerStep = 1000
 
+/** How far a group is in one partition. */
+export interface PartitionProgress {
+  readonly topic: string
+  readonly partition: number
+  /** The next record that it reads. */
+  readonly offset: number
+  /** One past the last record. */
+  readonly endOffset: number
+  /** Records that it has not read. */
+  readonly lag: number
+  readonly committedMs: number
+}
+
+export interface GroupProgress {
+  /** Of `partitions`. */
+  readonly lag: number
+  readonly partitions: ReadonlyArray<PartitionProgress>
+  readonly unavailable: ReadonlyArray<UnavailablePartition>
+}
+
 export interface GroupLags extends Pick<GroupProgress, "lag" | "unavailable"> {
   /** A topic is left out if one of its partitions is unavailable. */
   readonly lagByTopic: ReadonlyArray<readonly [topic: string, lag: number]>
 }
-
-type Unavailable = GroupProgress["unavailable"][number]
 
 interface SeenTopic {
   readonly topic: Topic
@@ -42,7 +60,7 @@ const lagOfCommit = (group: Group, committed: Parameters<typeof shareLag>[0], st
     ? shareLag(committed, startOffset, endOffset)
     : Math.max(0, endOffset - Math.max(committed.offset, startOffset))
 
-const byPlace = (left: Unavailable, right: Unavailable): number =>
+const byPlace = (left: UnavailablePartition, right: UnavailablePartition): number =>
   left.topic === right.topic ? left.partition - right.partition : left.topic < right.topic ? -1 : 1
 
 type TopicOffsets = readonly [topic: string, committedByPartition: ReadonlyMap<number, CommittedOffset>]
@@ -79,7 +97,7 @@ export class LagReader {
       yield* this.look(groups, names)
       for (const group of groups) {
         const lagByTopic: Array<readonly [string, number]> = []
-        const unavailable: Array<Unavailable> = []
+        const unavailable: Array<UnavailablePartition> = []
         let lag = 0
         for (const [topic, committedByPartition] of offsetsIn(group, names)) {
           const ends = this.endsOf(topic)
@@ -105,7 +123,7 @@ export class LagReader {
     return Effect.gen({ self: this }, function* () {
       yield* this.look([group])
       const partitions: Array<PartitionProgress> = []
-      const unavailable: Array<Unavailable> = []
+      const unavailable: Array<UnavailablePartition> = []
       let totalLag = 0
       const names = [...group.offsets.topics().keys()]
       for (const topic of yield* inSteps("kafka.lag-reader", () =>

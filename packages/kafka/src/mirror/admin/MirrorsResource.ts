@@ -3,7 +3,6 @@
  */
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
 import { handle } from "@effectmq/admin/http/handle"
-import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import {
   AdminError,
@@ -27,7 +26,6 @@ import { mirrorRoutes } from "@effectmq/schemas/admin/routes/mirrorRoutes"
 import { type ClusterMirror, clusterMirrors, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
 import type { RightsPorts } from "@effectmq/security/login/Rights"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -90,13 +88,6 @@ export const mirrorResources = (
     if (!jobNamePattern.test(name)) return yield* badRequest("a name has 1 to 100 letters, digits, - and _")
     if (user !== undefined && authenticator.holds?.({ tenant: tenantId, user, superuser: false }) === false)
       return yield* badRequest(`there is no user ${user} in tenant ${tenantId}`)
-    if (!clusterHas((yield* Metadata).image(), "cluster-mirrors"))
-      return yield* conflict(
-        `an older node would let clients write to mirrored topics: upgrade all nodes to ${releasedVersionOf(versionOf("cluster-mirrors"))} first`
-      )
-    const needsNewLogin = (options.sasl?.extensions ?? options.iamRegion) !== undefined
-    if (needsNewLogin && !clusterHas((yield* Metadata).image(), "cloud-logins"))
-      return yield* conflict(`an older node could not log in this way: upgrade all nodes to ${versionOf("cloud-logins")} first`)
     const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
     yield* update({ tenant: tenantId, name }, (current, version) => {
       const siteSchemas = options.copiesSchemas === false ? undefined : (current?.value.siteSchemas ?? "wanted")

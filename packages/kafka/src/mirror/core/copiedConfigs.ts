@@ -1,10 +1,11 @@
 /**
  * The configs that a mirrored topic takes from its source.
  */
-import { topicSettingName } from "@effectmq/schemas/metadata/Topic"
+import { topicSettingName, type TopicSetting } from "@effectmq/schemas/metadata/Topic"
 import type { KafkaOptions } from "../../options/KafkaOptions.js"
 import { source } from "../../configs/describeConfigs.js"
 import { definitionOf, mqttFilterName, topicBatchBytesMax, withConfigs } from "../../configs/topicConfigs.js"
+import { connectorSetting } from "@effectmq/schemas/metadata/Connector"
 
 export interface SourceConfig {
   readonly name: string
@@ -58,3 +59,9 @@ export const copiedConfigs = (own: ReadonlyMap<string, string>, configs: Readonl
   }
   return { texts, leftOut, differences }
 }
+
+export const connectorMarkIn = (configs: ReadonlyArray<SourceConfig>): ReadonlyArray<TopicSetting> =>
+  configs.flatMap(({ name, value }) => (name === connectorSetting && value ? [{ key: name, value }] : []))
+
+export const isOrdinaryIn = (configs: ReadonlyArray<SourceConfig>): boolean =>
+  configs.some(({ name, value }) => name === connectorSetting && value === "")

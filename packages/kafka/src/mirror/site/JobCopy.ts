@@ -5,10 +5,9 @@
  * Otherwise a failover would lose outputs or dead letters whose inputs are here.
  */
 import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
-import { clusterHas } from "@effectmq/schemas/Features"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { holdsJobs, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
+import { mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { connectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
@@ -44,7 +43,6 @@ export class JobCopy {
   get isAwaited(): boolean {
     const { host, identity } = this.context
     const image = host.metadata.image()
-    if (!this.holdsJobsIn(image)) return false
     if (this.newest.version !== image.version) {
       let revision = 0
       for (const { kind } of [rules, connectors])
@@ -56,11 +54,6 @@ export class JobCopy {
     return this.newest.revision > (this.context.definitionIn(image)?.value.jobsAskedAtVersion ?? -1)
   }
 
-  private holdsJobsIn(image: Image): boolean {
-    const mirror = this.context.definitionIn(image)
-    return mirror === undefined || holdsJobs(image, mirror.value)
-  }
-
   async round(): Promise<Findings> {
     const { context } = this
     const image = context.host.metadata.image()
@@ -68,7 +61,7 @@ export class JobCopy {
     // Without topics, the source is no longer asked, so new jobs must not wait for its answer.
     if (!isOfSite && context.definitionIn(image)?.value.jobsAskedAtVersion !== undefined)
       await context.changeMirror((mirror) => ({ ...mirror, jobsAskedAtVersion: undefined }))
-    if (!isOfSite || !clusterHas(image, "source-jobs") || !this.holdsJobsIn(image)) return { problems: [], warnings: [] }
+    if (!isOfSite) return { problems: [], warnings: [] }
     const { isAwaited } = this
     this.failingSinceMs ??= performance.now()
     try {

@@ -16,7 +16,7 @@ import {
 import { Outage } from "../../Connector.js"
 import type { CopyTarget } from "../../positions/CopyTarget.js"
 import type { Job } from "../../jobs/Job.js"
-import { errorNameOf } from "@effectmq/kafka/client/RemoteTopic"
+import { errorNameOf } from "@effectmq/kafka/client/errorNameOf"
 import { batchesOf, cursorOf } from "./kafkaBatches.js"
 import { type Connection, leaderOf } from "./kafkaLink.js"
 

@@ -1,5 +1,6 @@
 /** The connection of a Kafka bridge to its remote topic, in either direction. */
-import { type Leader, Login, RemoteTopic } from "@effectmq/kafka/client/RemoteTopic"
+import { type Leader, RemoteTopic } from "@effectmq/kafka/client/RemoteTopic"
+import { Login } from "@effectmq/kafka/client/Login"
 import { dialSocket } from "@effectmq/network/Dial"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { keyPartition } from "@effectmq/topics/keyPartition"

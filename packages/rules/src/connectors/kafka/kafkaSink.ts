@@ -14,7 +14,7 @@ import {
   Refusal
 } from "../../Connector.js"
 import type { Job } from "../../jobs/Job.js"
-import { errorNameOf } from "@effectmq/kafka/client/RemoteTopic"
+import { errorNameOf } from "@effectmq/kafka/client/errorNameOf"
 import { type Connection, kafkaLink, leaderOf, partitionFor, refreshed } from "./kafkaLink.js"
 
 /** The cluster objects to one of the records. */
