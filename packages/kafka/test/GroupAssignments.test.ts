@@ -1,6 +1,6 @@
 /** How much of a classic group's assignments is decoded for the admin API. */
 import { expect, it } from "vitest"
-import type { Group } from "../src/groups/GroupCoordinator.js"
+import type { Group } from "../src/groups/Group.js"
 import { GroupOperations } from "../src/groups/GroupOperations.js"
 
 /** Version 0, with the one topic `t`. Its partitions are numbered from 0. */

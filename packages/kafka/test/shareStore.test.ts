@@ -1,7 +1,7 @@
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import type { OffsetCommit } from "../src/groups/GroupCoordinator.js"
+import type { OffsetCommit } from "../src/groups/Group.js"
 import { loadShare, type ShareHome, storeShare } from "../src/groups/shareStore.js"
 
 const place = { tenant: "default", groupId: "g", topic: "t", topicId: 7, partition: 0, leaderEpoch: 0 }

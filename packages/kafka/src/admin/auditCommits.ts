@@ -8,7 +8,7 @@
 import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
 import * as Effect from "effect/Effect"
 import type { Call } from "../requests/Api.js"
-import type { OffsetCommit } from "../groups/GroupCoordinator.js"
+import type { OffsetCommit } from "../groups/Group.js"
 import type { Session } from "../sessions/Session.js"
 import { type AuditChange, auditChanges } from "./auditChanges.js"
 

@@ -12,7 +12,7 @@ import { array, between, int16, int32, int64, nullable, optional, since, string,
 import { auditCommits } from "../admin/auditCommits.js"
 import { checkOffsets } from "../requests/groups/checkOffsets.js"
 import { encodeInSteps } from "../requests/encodeInSteps.js"
-import { type OffsetCommit, offsetRecord } from "../groups/GroupCoordinator.js"
+import { type OffsetCommit, offsetRecord } from "../groups/Group.js"
 import { groupProblem } from "../access/groupRights.js"
 import { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { isStorable } from "../groups/core/GroupRecords.js"

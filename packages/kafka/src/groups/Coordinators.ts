@@ -6,7 +6,8 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { type Answer, joinRefused, syncRefused } from "./core/GroupMessages.js"
-import type { Group, GroupCoordinator } from "./GroupCoordinator.js"
+import type { GroupCoordinator } from "./GroupCoordinator.js"
+import type { Group } from "./Group.js"
 import type { Written } from "./CoordinatorLog.js"
 
 /** The part of one shard group. */

@@ -21,7 +21,7 @@ import { fenceShares } from "./shareStore.js"
 import { TimestampSearch } from "../records/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitStamp } from "./core/GroupOffsets.js"
-import type { Group, OffsetCommit } from "./GroupCoordinator.js"
+import type { Group, OffsetCommit } from "./Group.js"
 
 /** Where a group continues: at an offset, at the first record that is not older than a time, or at a distance from its committed offset. */
 export type ResetTarget =

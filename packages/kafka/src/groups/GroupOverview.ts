@@ -2,7 +2,7 @@
  * What operators see of a group, whichever protocol it uses.
  */
 import type { GroupState } from "./core/GroupMessages.js"
-import type { Group } from "./GroupCoordinator.js"
+import type { Group } from "./Group.js"
 
 export interface GroupOverview {
   readonly type: "classic" | "consumer" | "share"

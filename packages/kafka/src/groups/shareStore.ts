@@ -11,7 +11,7 @@ import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@e
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { commitTimeMs, type OffsetPlace } from "./core/GroupOffsets.js"
-import type { Group, OffsetCommit } from "./GroupCoordinator.js"
+import type { Group, OffsetCommit } from "./Group.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import type { Coordinators } from "./Coordinators.js"
 import { decodeShare, encodeShare, tokenOf } from "./core/shareText.js"

@@ -10,7 +10,6 @@
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
-import { masked } from "@effectmq/network/clients/PacketTraces"
 import { actingAs, actorOf } from "@effectmq/security/audit/AuditActor"
 import * as Effect from "effect/Effect"
 import { unsupportedApiVersions } from "../apis/ApiVersions.js"
@@ -29,6 +28,9 @@ import { TooManyElements } from "./TooManyElements.js"
 import { PendingAnswer } from "../requests/PendingAnswer.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
 import { Session } from "../sessions/Session.js"
+import { LoginGate } from "./LoginGate.js"
+import { tracePacket } from "./tracePacket.js"
+import { writeResponse } from "./writeResponse.js"
 
 /** Requests that wait before reading stops. */
 const waitingMax = 64
@@ -72,8 +74,7 @@ export class KafkaConnection implements ConnectionHandler {
   private isAdvancing = false
   private hasYielded = false
   private isStopping = false
-  /** Set while requests wait for a login, or for the client's rights. */
-  private stopLogin: (() => void) | undefined = undefined
+  private readonly gate: LoginGate = new LoginGate(this)
   private readonly onFrame = (frame: Buffer): void => {
     if (!this.session.takeMemory(frame.length)) throw new BytesError(noMemoryForRequest)
     this.waiting.push(frame)
@@ -85,7 +86,7 @@ export class KafkaConnection implements ConnectionHandler {
 
   constructor(
     readonly connection: Connection,
-    private readonly context: ServerContext
+    readonly context: ServerContext
   ) {
     this.session = new Session(connection)
     this.frames = new RequestFrames(context.memory.shareOf(this.session.budget), (length) => this.allows(length))
@@ -137,7 +138,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.context.log(level, message, { address: this.connection.remoteAddress, ...fields })
   }
 
-  private close(reason: CloseReason): void {
+  close(reason: CloseReason): void {
     if (this.session.isClosed) this.release()
     else this.connection.close(reason)
   }
@@ -153,7 +154,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.context.finishing.delete(this)
     noteDropped(this, this.waiting.filter(isProduce).length)
     this.waiting = []
-    this.stopLogin?.()
+    this.gate.cancel()
     this.cancelBegun()
     this.session.endFetches()
     for (const shares of this.session.shares?.values() ?? []) shares.close()
@@ -176,7 +177,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (client !== undefined) return true
     if (sasl !== undefined) return false
     // The first records of a producer that needs no password: whether it does is found out before they are all here.
-    if (this.stopLogin === undefined) this.login()
+    if (this.gate.isOpen) this.gate.loginWithoutSasl()
     return true
   }
 
@@ -185,7 +186,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.isAdvancing) return
     this.isAdvancing = true
     try {
-      while (this.waiting.length > 0 && this.stopLogin === undefined && (this.session.isClosed || !this.connection.saturated)) {
+      while (this.waiting.length > 0 && this.gate.isOpen && (this.session.isClosed || !this.connection.saturated)) {
         if (this.hasYielded || this.closeIfRevoked()) break
         if (this.session.budget.charge(requestUnits)) {
           this.yieldTurn()
@@ -236,7 +237,7 @@ export class KafkaConnection implements ConnectionHandler {
       return true
     }
     if (this.session.client === undefined && served.options.beforeLogin !== true) {
-      this.login()
+      this.gate.loginWithoutSasl()
       if (this.session.client === undefined) return false
     }
     const parked = this.parked?.frame === frame ? this.parked : undefined
@@ -268,13 +269,7 @@ export class KafkaConnection implements ConnectionHandler {
     const learning = this.session.client && learnRights(this.session.client, table.name, request)
     if (learning === undefined) return false
     this.parked = { frame, request, elements: this.reader.elements }
-    let isStopped = false
-    this.stopLogin = () => (isStopped = true)
-    void learning.then(() => {
-      if (isStopped) return
-      this.stopLogin = undefined
-      this.advance()
-    })
+    this.gate.awaitRights(learning)
     return true
   }
 
@@ -313,7 +308,7 @@ export class KafkaConnection implements ConnectionHandler {
     const { reader, session } = this
     const { elements } = this.stepped?.reader ?? reader
     this.stepped = undefined
-    this.trace("in", served.table, exchange.version, exchange.correlationId, request, frameBytes + 4)
+    tracePacket(this, "in", served.table, exchange.version, exchange.correlationId, request, frameBytes + 4)
     // An idle connection must not hold its last request.
     reader.reset(noBytes)
     session.budget.charge(elements * elementUnits + (frameBytes >> 10))
@@ -368,88 +363,15 @@ export class KafkaConnection implements ConnectionHandler {
 
   private write(table: ApiTable, version: number, correlationId: number, answer: unknown): void {
     if (this.session.isClosed || this.closeIfRevoked()) return
-    const { connection, context } = this
-    const { writer } = context
-    writer.reset(64 * 1024)
-    writer.uint32(0)
-    table.writeResponseHeader(writer, version, correlationId)
-    table.writeResponse(writer, version, answer as never)
-    const sizeBytes = writer.position + writer.sharedBytes
-    this.trace("out", table, version, correlationId, answer, sizeBytes)
-    const { budget } = this.session
-    budget.charge(writer.position >> 6)
-    if (!budget.memory.take(sizeBytes)) {
-      this.log("warn", "connection memory budget exhausted: no room for a response", { api: table.name, sizeBytes })
-      connection.close("closed-by-broker")
-      return
-    }
-    writer.setUint32(0, sizeBytes - 4)
-    let from = 0
-    for (const { at, bytes } of writer.shared) {
-      connection.write(writer.buffer.subarray(from, at))
-      connection.writeShared(bytes as Buffer)
-      from = at
-    }
-    connection.write(writer.buffer.subarray(from, writer.position))
-    budget.giveWhenSent(sizeBytes)
-    this.session.giveBackReadsWhenSent()
-    if (this.session.endsAfterAnswer) connection.close("closed-by-broker")
+    writeResponse(this, table, version, correlationId, answer)
   }
 
-  /** Masked at once: the fields hold batches, and memory that is used again. */
-  private trace(
-    direction: "in" | "out",
-    { name }: ApiTable,
-    version: number,
-    correlationId: number,
-    body: unknown,
-    sizeBytes: number
-  ): void {
-    const { connection, context, session } = this
-    if (context.packets?.isWatched(session.clientId) !== true) return
-    const decoded = { type: name, fields: masked({ version, correlationId, ...(body as object) }) }
-    context.packets.record(session.clientId, { protocol: "kafka", direction, sizeBytes, connection, decode: () => decoded })
-  }
-
-  /** The client asks for something without SASL: it may come in by its certificate, or where everybody may. */
-  private login(): void {
-    const { context, session } = this
-    if (session.sasl !== undefined) throw new BytesError("request received before SASL authentication completed")
-    let isDone = false
-    const stop = context.run(Effect.result(context.login.plain(session)), (result) => {
-      isDone = true
-      this.stopLogin = undefined
-      if (result?._tag !== "Success") {
-        const reason = result?._tag === "Failure" ? result.failure.message : "the login failed"
-        context.log("debug", "refused a Kafka client without SASL", { address: this.connection.remoteAddress, reason })
-        this.close("closed-by-broker")
-        return
-      }
-      this.advance()
-    })
-    if (!isDone) this.stopLogin = stop
-  }
-
-  /** A token of SASL without a request around it; the answer is one, too. Always false: nothing else begins before it is judged. */
+  /** Takes a SASL token that has no request around it. Always false, because nothing else begins before the token is checked. */
   private bareToken(token: Buffer): boolean {
     if (this.begun.length > 0) return false
     this.waiting.shift()
     this.session.budget.memory.give(token.length)
-    let isDone = false
-    const stop = this.context.run(Effect.result(this.context.sasl.step(this.session, token)), (result) => {
-      isDone = true
-      this.stopLogin = undefined
-      if (result?._tag !== "Success") {
-        this.connection.close("closed-by-broker")
-        return
-      }
-      const length = Buffer.alloc(4)
-      length.writeInt32BE(result.success.length)
-      this.connection.write(length)
-      this.connection.write(result.success)
-      setImmediate(() => this.advance())
-    })
-    if (!isDone) this.stopLogin = stop
+    this.gate.checkBareToken(token)
     return false
   }
 

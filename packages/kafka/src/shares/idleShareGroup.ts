@@ -3,7 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { ErrorCode } from "../codec/ErrorCode.js"
-import type { Group } from "../groups/GroupCoordinator.js"
+import type { Group } from "../groups/Group.js"
 import { groupProblem } from "../access/groupRights.js"
 import type { Client } from "../sessions/Session.js"
 import { mayRead } from "../access/rights.js"

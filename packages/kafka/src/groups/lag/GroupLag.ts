@@ -7,7 +7,7 @@ import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { GroupLags } from "./LagReader.js"
 import { lagSlices } from "./lagSlices.js"
-import type { Group } from "../GroupCoordinator.js"
+import type { Group } from "../Group.js"
 import type { GroupOperations } from "../GroupOperations.js"
 
 /** Pairs of group and topic. */

@@ -2,7 +2,7 @@
  * Divides a pass over the lag of all groups into slices of topics. A slice reads the ends of its partitions and the offsets of their groups
  * at about the same time, so the pass can rest between two slices without changing any result.
  */
-import type { Group } from "../GroupCoordinator.js"
+import type { Group } from "../Group.js"
 
 export interface LagSlice {
   readonly names: ReadonlySet<string>

@@ -1,7 +1,7 @@
 /**
  * Gives a group the offsets of a commit that has become durable. A commit of very many offsets is applied in steps, and answered after the last.
  *
- * Invariant: the coordinator calls `finish` before any later write of the group ends, and before it deletes the group. So offsets change, and
+ * Invariant: `GroupRuntime` calls `finish` before any later write of the group ends, and before it deletes the group. So offsets change, and
  * writes are answered, in the order of the log.
  */
 import { finishAtOnce, runInSteps } from "@effectmq/runtime/scheduler/inSteps"

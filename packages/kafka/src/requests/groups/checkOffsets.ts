@@ -5,7 +5,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { commitTimeMs } from "../../groups/core/GroupOffsets.js"
-import type { OffsetCommit } from "../../groups/GroupCoordinator.js"
+import type { OffsetCommit } from "../../groups/Group.js"
 import type { Client } from "../../sessions/Session.js"
 import { mayRead, unknownTopicCode } from "../../access/rights.js"
 
