@@ -166,7 +166,12 @@ export const leaderOnlyReads = Effect.map(Effect.all([Broker, Metadata]), ([{ no
   return { readerFor: () => (sharesPartitions(metadata.image()) ? read : undefined) }
 })
 
-export const RackReads = Context.Reference<Pick<RackReader, "readerFor"> | undefined>("@effectmq/kafka/RackReads", {
+export interface RackReadsService {
+  /** Returns undefined if the request needs no other reader than the usual one. */
+  readerFor(rackId: string, call: Call): typeof readEntry | undefined
+}
+
+export const RackReads = Context.Reference<RackReadsService | undefined>("@effectmq/kafka/RackReads", {
   defaultValue: () => undefined
 })
 
