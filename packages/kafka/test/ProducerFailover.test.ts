@@ -18,11 +18,12 @@ import type { PartitionGroup } from "../src/topics/PartitionGroup.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import { TenantTopics } from "../src/topics/TenantTopics.js"
 import { batchOf } from "./support/KafkaWorld.js"
+import { version } from "@effectmq/schemas/Version"
 
 const cluster = [1, 2]
   .flatMap(
     (nodeId): ReadonlyArray<MetadataEvent> => [
-      { _tag: "NodeRegistered", nodeId, name: "n", version: "0.6.0", addresses: [], roles: ["broker"], registeredAtMs: 0 },
+      { _tag: "NodeRegistered", nodeId, name: "n", version, addresses: [], roles: ["broker"], registeredAtMs: 0 },
       { _tag: "GroupPut", ...changed(implicitGroup(nodeId), { copies: 1 }) }
     ]
   )

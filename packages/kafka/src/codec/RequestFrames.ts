@@ -20,7 +20,7 @@ export interface RequestMemory {
   take(bytes: number): boolean
   give(bytes: number): void
   /** Whether so much may be taken for input that has not arrived yet. */
-  canSpare?(bytes: number): boolean
+  canSpare(bytes: number): boolean
 }
 
 export class RequestFrames {
@@ -80,7 +80,7 @@ export class RequestFrames {
     const { frame } = this
     if (frame !== undefined && frame.length >= arrivedBytes) return frame
     const usualSize = Math.min(this.length, arrivedBytes * growth)
-    const size = this.memory.canSpare?.(usualSize) === false ? Math.min(usualSize, arrivedBytes * growthWhileShort) : usualSize
+    const size = this.memory.canSpare(usualSize) ? usualSize : Math.min(usualSize, arrivedBytes * growthWhileShort)
     if (!this.memory.take(size - this.unfinishedBytes))
       throw new BytesError("too many requests in flight: see kafka.unfinishedRequests.bytesMax")
     this.frame = takeFrame(size)

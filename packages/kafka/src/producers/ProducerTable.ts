@@ -38,11 +38,11 @@ export interface ProducerTableHost {
   /** The first producer comes: where its records begin must be known before they are there. */
   begins(table: ProducerTable): void
   /** The batches before `offset` are about to be removed, and cannot be replayed after that. */
-  trims?(table: ProducerTable, offset: number): void
+  trims(table: ProducerTable, offset: number): void
   /** Retention may remove batches that no snapshot covers at any moment. */
-  expires?(table: ProducerTable): void
+  expires(table: ProducerTable): void
   /** `isChanged` has become true. */
-  changes?(table: ProducerTable): void
+  changes(table: ProducerTable): void
 }
 
 export class ProducerTable {
@@ -129,7 +129,7 @@ export class ProducerTable {
   }
 
   beforeTrim(offset: number): void {
-    if (this.isKept) this.host.trims?.(this, offset)
+    if (this.isKept) this.host.trims(this, offset)
   }
 
   /** Whether the producer is in a transaction that this partition is known to be part of. */
@@ -172,7 +172,7 @@ export class ProducerTable {
     this.bytesSinceSnapshot += batch.length
     this.noteChange()
     const header = readBatchHeader(batch)
-    if (header.producerId < 0 && this.isExpiring) this.host.expires?.(this)
+    if (header.producerId < 0 && this.isExpiring) this.host.expires(this)
     if (header.producerId < 0) return this.store(batch, header, done)
     if (this.mayBeInTier(header)) {
       this.expect(header)
@@ -242,7 +242,7 @@ export class ProducerTable {
   noteChange(): void {
     if (this.isChanged) return
     this.isChanged = true
-    this.host.changes?.(this)
+    this.host.changes(this)
   }
 
   /**
@@ -284,7 +284,7 @@ export class ProducerTable {
   private answered(timestampMs: number): void {
     this.noteChange()
     this.unsavedTimestampMs = Math.min(this.unsavedTimestampMs, timestampMs)
-    if (this.isExpiring) this.host.expires?.(this)
+    if (this.isExpiring) this.host.expires(this)
   }
 
   private refused(header: BatchHeader, offset: number): void {
