@@ -23,7 +23,6 @@ import type { AclRules } from "@effectmq/security/acl/core/AclRules"
 import type { Audit } from "@effectmq/security/Audit"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import type { Bans } from "@effectmq/security/Bans"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
 import type { PasswordHash } from "@effectmq/security/PasswordHash"
 import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Context from "effect/Context"
@@ -196,7 +195,3 @@ export const provide = <A, E, R, Out, E2, R2>(
       Exclude<R, Out> | R2 | Scope
     >
 })
-
-/** For deprecated names only: the protocol runs without those `OptionalParts` that the composition lacks. */
-export const withFallbacks = <A, E, R>(protocol: Protocol<A, E, R>): Protocol<A, E, Exclude<R, OptionalParts.OptionalParts>> =>
-  provide(protocol, OptionalParts.layerFallback())

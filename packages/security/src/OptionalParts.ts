@@ -3,8 +3,6 @@
  * A composition says so with `layerNone`, or with the `layerNone` of a single part.
  */
 import * as Alarms from "@effectmq/metrics/Alarms"
-import * as Effect from "effect/Effect"
-import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
 import type { Audit } from "./Audit.js"
 import * as AuditLog from "./AuditLog.js"
@@ -25,15 +23,3 @@ export const layerNone: Layer.Layer<OptionalParts> = Layer.mergeAll(
   RecentErrors.layerNone,
   RecentChanges.layerNone
 )
-
-/**
- * For deprecated Layers only: each part as the composition provides it, else none. It is a new Layer each time, because two users may sit
- * above different parts and must not share one memoized result.
- */
-export const layerFallback = (): Layer.Layer<OptionalParts> =>
-  Layer.effectContext(
-    Effect.zipWith(Layer.build(layerNone), Effect.context<never>(), (none, given) => {
-      const chosen = [...none.mapUnsafe].map(([key, service]) => [key, given.mapUnsafe.get(key) ?? service] as const)
-      return Context.makeUnsafe<OptionalParts>(new Map(chosen))
-    })
-  )

@@ -15,7 +15,6 @@ import {
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { levelOf } from "../cluster/compatibility.js"
 import type { Image } from "./Image.js"
 import * as Definitions from "./definitionReads.js"
 
@@ -35,13 +34,6 @@ export const activeMirrorOf = (image: Image, topic: Topic): Definitions.Defined<
   const mirror = state && Definitions.get(image, clusterMirrors, topic.tenant, state.mirror)
   return mirror?.value.id === state?.mirrorId && mirror?.value.isPromoted !== true ? mirror : undefined
 }
-
-/** Level 10 came with release 0.9.0, which held the jobs of every mirror. */
-export const holdsAllJobs = (image: Image): boolean => levelOf(image) >= 10
-
-/** Whether the jobs that the source has too wait here. Jobs that were running before 0.9.0 keep running until the operator asks otherwise. */
-export const holdsJobs = (image: Image, { holdsInboundJobs, jobsAskedAtVersion, siteSchemas }: ClusterMirror): boolean =>
-  (jobsAskedAtVersion ?? holdsInboundJobs ?? siteSchemas) !== undefined || holdsAllJobs(image)
 
 /** Why writes to the topic are refused, or undefined if it is writable. */
 export const readOnlyReasonOf = (image: Image, topic: Topic): string | undefined => {
