@@ -1,5 +1,5 @@
 /** The replicas of a shard group share one copy in the tier. Real journals and engines, on simulated time. */
-import { copyMarkerName, markAsCopy } from "@effectmq/storage/tier/TierWriters"
+import { copyMarkerName, markAsCopy } from "@effectmq/storage/tier/writerMarks"
 import { readAll, run } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"

@@ -369,7 +369,7 @@ export const mutants = {
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
-    path: "packages/journal/src/replica/ShardSet.ts",
+    path: "packages/journal/src/replica/prepareCopy.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
     seed: 3

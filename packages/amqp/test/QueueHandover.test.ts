@@ -59,7 +59,7 @@ it("does not give a message that a deleted queue failed to store to the next que
 const deliverInOneTick = (queues: ReadonlyArray<Queue>, uptimeMs = () => 0): void => {
   const scheduler = vi.spyOn(processScheduler, "current").mockReturnValue(new Scheduler({ whenTaskEnds: () => {} }))
   const clock = vi.spyOn(performance, "now").mockImplementation(uptimeMs)
-  const time = { nowMs: () => 0, afterTick: () => {}, after: () => () => {} }
+  const time = { nowMs: () => 0, uptimeMs: () => 0, afterTick: () => {}, after: () => () => {} }
   const handover = new QueueHandover(
     time,
     () => undefined,

@@ -81,7 +81,7 @@ const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
     const [shard, twin] = yield* Effect.all([open, open], { concurrency: 2 })
     expect(twin).toBe(shard)
     for (let count = 0; count < appended; count++) yield* append(shard)
-    const history = engines.historyOf?.(orders(image).topicId, 0) as Required<PartitionHistory>
+    const history = engines.historyOf?.(orders(image).topicId, 0) as PartitionHistory
     return Object.assign(history, { carried: carried[0], engines, served: shard })
   })
   return { engine, space, start }
@@ -239,7 +239,7 @@ it.live("on a full disk, a partition opens for reading, and takes records once i
   }).pipe(Effect.provide(metadata))
 )
 
-const openedAt = (history: Required<PartitionHistory>) => history.openings().map(({ offset }) => offset)
+const openedAt = (history: PartitionHistory) => history.openings().map(({ offset }) => offset)
 
 it.live("once a reader asks for it, each opening is recorded with a new id, also through a restore", () =>
   Effect.gen(function* () {

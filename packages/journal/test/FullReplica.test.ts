@@ -11,7 +11,8 @@ import { append, batchOf, plainOptions, run, start } from "@effectmq/testing/eng
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { journalTopic, Replica } from "../src/replica/Replica.js"
+import { journalTopic } from "../src/replica/JournalStore.js"
+import { Replica } from "../src/replica/Replica.js"
 
 const mebibyte = 2 ** 20
 const lineage = 1

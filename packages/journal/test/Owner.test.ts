@@ -1,4 +1,5 @@
 import type { NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
+import { decodeCommit } from "@effectmq/schemas/journal/CompactMessage"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -89,7 +90,7 @@ it("a read barrier passes only when a majority has answered a ping that was sent
     const { is, number } = JSON.parse(text.startsWith("{") ? text : "{}")
     const start = { epoch: 1, index: 0 }
     const position = { lineage: 1, isWhole: true, end: start, epochs: [start] }
-    if (is === "hello") say({ is: "position", position, answersPings: true })
+    if (is === "hello") say({ is: "position", position })
     if (is === "follow") say({ is: "synced", index: 0, isWhole: true, canOwn: false })
     if (is === "ping") pings.push(number)
   }
@@ -116,11 +117,12 @@ it("tells a follower when the two of them are no majority, but not when a majori
   // Node 2 follows, but syncs no entry.
   const send = (frame: Uint8Array) => {
     const text = Buffer.from(frame).toString()
-    const { index, is } = JSON.parse(text.startsWith("{") ? text : "{}")
+    const { is } = JSON.parse(text.startsWith("{") ? text : "{}")
     const start = { epoch: 1, index: 0 }
     if (is === "hello") say({ is: "position", position: { lineage: 1, isWhole: true, end: start, epochs: [start] } })
     if (is === "follow") say({ is: "synced", index: 0, isWhole: true, canOwn: false })
-    if (is === "commit") commits.push(index)
+    const commit = decodeCommit(Buffer.from(frame))
+    if (commit !== undefined) commits.push(commit.index)
   }
   const connect = async (nodeId: number, accept: NodeLinkAcceptor) => {
     if (nodeId !== 2) await new Promise(() => {})
@@ -133,7 +135,8 @@ it("tells a follower when the two of them are no majority, but not when a majori
       return commits[count]
     }
     await vi.waitUntil(() => owner.progressOf(2).lagBytes !== undefined, { timeout: 10_000 })
-    expect(await nextCommit()).toBe(1)
+    await vi.waitUntil(() => commits.length > 0, { timeout: 10_000 })
+    expect(commits.at(-1)).toBe(1)
     owner.configure([[1, 2, 3, 4, 5]], [])
     expect(await nextCommit()).toBe(-1)
   }, connect)

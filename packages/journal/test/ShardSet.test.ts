@@ -8,6 +8,7 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { run, start } from "@effectmq/testing/engines/EngineHarness"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { copyPieces } from "../src/owner/copyPieces.js"
+import { hasRecordsOutside } from "../src/replica/prepareCopy.js"
 import { ShardSet } from "../src/replica/ShardSet.js"
 
 const count = 1000
@@ -35,28 +36,32 @@ const loaded = async () => {
 
 it("opens only its compacted shards again when a follower loses or finds its primary", async () => {
   const { opened, optionsByTopic, retainedCount, set } = await loaded()
-  for (const cleaning of ["following", "none", "following"] as const) await set.allow(cleaning)
-  expect([opened, set.startRetention(), retainedCount()]).toEqual([["compacted", "compacted", "compacted"], undefined, 0])
+  for (const cleaning of ["following", "none", "following"] as const) await set.cleaning.allow(cleaning)
+  expect([opened, set.cleaning.startRetention(), retainedCount()]).toEqual([
+    ["compacted", "compacted", "compacted"],
+    undefined,
+    0
+  ])
   expect(optionsByTopic.get("t0")?.segmentMs).toBe(1000)
 })
 
 it("starts the retention of a new primary in steps, which a hold on compaction does not begin again", async () => {
   const { opened, retainedCount, set } = await loaded()
-  await set.allow("all")
+  await set.cleaning.allow("all")
   expect(opened).toEqual(["compacted"])
-  await set.startRetention()
+  await set.cleaning.startRetention()
   expect(retainedCount()).toBe(128)
-  await set.allow("retention")
-  for (let step = set.startRetention(); step !== undefined; step = set.startRetention()) await step
+  await set.cleaning.allow("retention")
+  for (let step = set.cleaning.startRetention(); step !== undefined; step = set.cleaning.startRetention()) await step
   expect([retainedCount(), opened.filter((topic) => topic !== "compacted").length]).toEqual([count, count])
 })
 
 it("stops all retention at once when the primary steps down, also if it has not started everywhere", async () => {
   const { retainedCount, set } = await loaded()
-  await set.allow("all")
-  await set.startRetention()
-  await set.allow("none")
-  expect([retainedCount(), set.startRetention()]).toEqual([0, undefined])
+  await set.cleaning.allow("all")
+  await set.cleaning.startRetention()
+  await set.cleaning.allow("none")
+  expect([retainedCount(), set.cleaning.startRetention()]).toEqual([0, undefined])
 })
 
 const withTrimmedShards = (shardCount: number) => {
@@ -88,12 +93,12 @@ it("sends the trims for a replica that lacks no record in several pieces", async
 it("finds out in steps whether a copy would remove records", async () => {
   const { set, states } = withTrimmedShards(100)
   const reborn = [{ ...states[0], born: 2 }, ...states.slice(1)]
-  const answers = await Promise.all([states, states.slice(1), reborn].map((wanted) => set.hasRecordsOutside(wanted)))
+  const answers = await Promise.all([states, states.slice(1), reborn].map((wanted) => hasRecordsOutside(set, wanted)))
   expect(answers).toEqual([false, true, true])
   let nowMs = 0
   const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
   onTestFinished(() => slowMachine.mockRestore())
-  expect(await pauses(() => set.hasRecordsOutside(states))).toBe(true)
+  expect(await pauses(() => hasRecordsOutside(set, states))).toBe(true)
 })
 
 it("reads the states of its shards in steps, and names each shard once although they change meanwhile", async () => {

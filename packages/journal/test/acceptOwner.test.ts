@@ -2,7 +2,10 @@ import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
 import { streamMark, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { acceptOwner } from "../src/replica/acceptOwner.js"
-import type { Replica, ReplicaWriter } from "../src/replica/Replica.js"
+import type { Replica } from "../src/replica/Replica.js"
+import type { ReplicaWriter } from "../src/replica/ReplicaOptions.js"
+
+const options = { logEngine: {} }
 
 it("a replica gives credit for an entry only once it has synced it", async () => {
   const sent: Array<Uint8Array> = []
@@ -13,6 +16,7 @@ it("a replica gives credit for an entry only once it has synced it", async () =>
     synced: 0,
     isWhole: true,
     position: {},
+    options,
     admit: async (one: ReplicaWriter) => void (writer = one),
     cutAfter: () => {},
     append: () => void appended++
@@ -34,20 +38,20 @@ it("a replica gives credit for an entry only once it has synced it", async () =>
   expect(credits()).toBe(1)
 })
 
-it.each([
-  [{}, Buffer.from('{"is":"synced","index":7,"isWhole":true,"canOwn":true}')],
-  [{ readsCompact: true }, Buffer.from("030e06", "hex")]
-])("a replica reports in the form that the owner announces with %j", async (announced, report) => {
+it("a replica announces its abilities for owners of 0.10.0, and reports in the compact form", async () => {
   const sent: Array<Uint8Array> = []
-  const replica = { synced: 7, isWhole: true, position: {}, admit: async () => {}, cutAfter: () => {} }
+  const replica = { synced: 7, isWhole: true, position: {}, options, admit: async () => {}, cutAfter: () => {} }
   const handler = acceptOwner(
     { replicaFor: async () => replica as unknown as Replica, canOwn: () => true, isPast: () => false },
     { peerNodeId: 1, peerAddress: "test", saturated: false, send: (frame) => void sent.push(frame), close: expect.fail }
   )
-  handler.onFrame(Buffer.from(JSON.stringify({ is: "hello", groupId: 1, epoch: 1, ...announced })))
+  handler.onFrame(Buffer.from(JSON.stringify({ is: "hello", groupId: 1, epoch: 1 })))
   handler.onFrame(Buffer.from(JSON.stringify({ is: "follow", after: { epoch: 1, index: 7 } })))
   await vi.waitUntil(() => sent.length === 2, { timeout: 10_000 })
-  expect(sent[1]).toEqual(report)
+  expect(Buffer.from(sent[0]).toString()).toBe(
+    '{"is":"position","position":{},"knowsCleaned":true,"repeatsCommits":true,"readsCompact":true,"answersPings":true,"takesShards":true}'
+  )
+  expect(sent[1]).toEqual(Buffer.from("030e06", "hex"))
 })
 
 it("a replica repeats the last commit to itself until its link ends", async () => {

@@ -11,7 +11,8 @@ import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { EntryTail } from "../src/core/EntryTail.js"
 import { Owner } from "../src/owner/Owner.js"
-import { journalTopic, Replica } from "../src/replica/Replica.js"
+import { journalTopic } from "../src/replica/JournalStore.js"
+import { Replica } from "../src/replica/Replica.js"
 
 const mebibyte = 1024 * 1024
 const patience = { timeout: 60_000, interval: 2 }

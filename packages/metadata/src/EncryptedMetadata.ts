@@ -68,7 +68,7 @@ export const keyCheck: Layer.Layer<never, never, Keyring | MasterKey> = Layer.ef
         const problem = `this node's master key is not that of the encrypted cluster: ${unwrapped.failure.message}`
         // In data from release 0.6.0, each node may have a master key of its own.
         if (standing === "plain") return yield* Effect.logWarning(problem)
-        yield* Effect.ignoreCause(keyring.discardUnused ?? Effect.void, { log: "Debug" })
+        yield* Effect.ignoreCause(keyring.discardUnused, { log: "Debug" })
         return yield* new InvalidMembership({ nodeId, reason: problem })
       })
     return check

@@ -1,5 +1,6 @@
 /** Whom a node takes for the leader, and when it learns of another one. */
-import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { describe, expect, it } from "vitest"

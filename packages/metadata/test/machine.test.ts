@@ -1,5 +1,7 @@
 /** The state machine as a Raft node drives it, one call at a time, over a Raft node that a test plays. */
-import { type RaftNodeService, type RaftStatus, RaftUnavailable } from "@effectmq/raft/RaftNode"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
+import { RaftUnavailable } from "@effectmq/raft/RaftUnavailable"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"

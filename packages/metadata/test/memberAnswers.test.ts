@@ -1,5 +1,6 @@
 /** What a member answers to commands that other nodes pass on, and to changes of the membership. */
-import type { FollowerStatus, RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { FollowerStatus, RaftStatus } from "@effectmq/raft/driver/RaftStatus"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import { RaftUnavailable } from "@effectmq/raft/RaftUnavailable"
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"

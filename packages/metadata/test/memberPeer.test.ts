@@ -1,5 +1,6 @@
 /** What a member answers to whoever wants a voter out of the cluster, or has no log yet. */
-import type { FollowerStatus, RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { FollowerStatus, RaftStatus } from "@effectmq/raft/driver/RaftStatus"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import { RaftUnavailable } from "@effectmq/raft/RaftUnavailable"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"

@@ -1,5 +1,6 @@
 /** What a member finds out of its own standing: one without a log asks whom it was told of for the others. */
-import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
 import type { StoredRaft } from "@effectmq/raft/RaftStore"
 import type { ClusterNode } from "@effectmq/schemas/admin/Cluster"
 import type { Member } from "@effectmq/schemas/raft/Membership"

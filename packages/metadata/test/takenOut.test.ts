@@ -1,5 +1,6 @@
 /** When a member that hears of no leader takes itself for one that was taken out. */
-import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
 import type { StoredRaft } from "@effectmq/raft/RaftStore"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

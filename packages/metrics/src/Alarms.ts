@@ -116,7 +116,7 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
       const heap = yield* HeapWatch
       let isRaisedForHeap = false
       const lookAtHeap = Effect.suspend(() => {
-        heap.expireCaches?.()
+        heap.expireCaches()
         // An alarm of this name that the program has raised by itself stays as it is.
         const isForeign = activeByName.has(memoryHigh) && !isRaisedForHeap
         if (isForeign || rules.some(({ name }) => name === memoryHigh)) return Effect.void

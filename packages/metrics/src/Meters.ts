@@ -39,7 +39,7 @@ export interface MetersService {
    * Gauges whose labels come and go with what they measure: `read` tells all of them at scrape time. It has to bound them itself; those
    * past the exporter's own bound are left out.
    */
-  gauges?(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void
+  gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void
   histogram(name: string, help: string, buckets: ReadonlyArray<number>, labels?: Labels): Histogram
   /** Every current value, for $SYS topics and the admin API: name with labels to number. */
   snapshot(): ReadonlyMap<string, number>

@@ -47,7 +47,7 @@ describe("PrometheusMeters", () => {
       const meters = yield* Meters
       const exporter = yield* MetricsExporter
       let groups = ["a"]
-      meters.gauges?.("effectmq_lag", "Lag.", () => groups.map((group, value) => ({ labels: { group }, value })))
+      meters.gauges("effectmq_lag", "Lag.", () => groups.map((group, value) => ({ labels: { group }, value })))
       expect(yield* exporter.scrape()).toContain('effectmq_lag{group="a"} 0')
       groups = ["b", "c", "d"]
       expect((yield* exporter.scrape()).match(/effectmq_lag\{.*/g)).toEqual([
@@ -167,7 +167,7 @@ it("a scrape that omits series of gauges names the setting once", async () => {
   const lines: Array<unknown> = []
   const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
   const text = await Effect.gen(function* () {
-    ;(yield* Meters).gauges?.("effectmq_lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
+    ;(yield* Meters).gauges("effectmq_lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
     const { scrape } = yield* MetricsExporter
     return yield* Effect.andThen(scrape(), scrape())
   }).pipe(Effect.provide([PrometheusMeters.layer({ seriesPerNameMax: 1 }), logger]), Effect.runPromise)

@@ -145,7 +145,7 @@ const make = (given: MqttServerOptions) =>
     const hostNowMs = () => given.time?.nowMs() ?? Date.now()
     const uptimeMs = () => performance.now()
 
-    const clocks = { nowMs, uptimeMs: () => given.time?.uptimeMs?.() ?? uptimeMs() }
+    const clocks = { nowMs, uptimeMs: () => given.time?.uptimeMs() ?? uptimeMs() }
     const rights = rightsOf(ports)
     const { relay } = yield* ClusterContext
     const cluster = relay === undefined && !(yield* areMoving) ? undefined : yield* brokerGroups

@@ -3,7 +3,7 @@
  * out in the order that must hold: persist, send, apply.
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
-import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
+import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
@@ -13,60 +13,19 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import { bootstrap } from "./core/Bootstrap.js"
 import { defaultLimits, type MachineOptions } from "./core/MachineOptions.js"
+import type { MembershipChange } from "./core/MembershipChange.js"
 import { RaftMachine } from "./core/RaftMachine.js"
 import { RaftViolation } from "./core/RaftViolation.js"
 import { meters, registerGauges } from "./driver/RaftMeters.js"
 import { restore } from "./driver/DurableWork.js"
 import { makeHandOver } from "./driver/HandOver.js"
 import { RaftDriver } from "./driver/RaftDriver.js"
+import type { RaftStatus } from "./driver/RaftStatus.js"
 import type { RaftNodeOptions } from "./RaftNodeOptions.js"
 import { RaftStore, RaftStoreError } from "./RaftStore.js"
 import { RaftTransport } from "./RaftTransport.js"
 import type { RaftUnavailable } from "./RaftUnavailable.js"
 import type { StateMachine } from "./StateMachine.js"
-
-export { RaftUnavailable } from "./RaftUnavailable.js"
-
-export type RaftRole = "follower" | "preCandidate" | "candidate" | "leader" | "learner"
-
-/** What a leader knows of another member. */
-export interface FollowerStatus {
-  readonly nodeId: number
-  readonly matchIndex: number
-  /** `probe`: looking for where the logs part; `replicate`: entries flow; `snapshot`: a snapshot is on its way. */
-  readonly state: "probe" | "replicate" | "snapshot"
-  /** Ms since it was heard of last. */
-  readonly silentMs: number
-}
-
-export interface RaftStatus {
-  readonly nodeId: number
-  readonly role: RaftRole
-  readonly term: number
-  /** 0 where none is known. */
-  readonly leaderId: number
-  readonly firstIndex: number
-  readonly lastIndex: number
-  readonly commitIndex: number
-  readonly appliedIndex: number
-  readonly snapshotIndex: number
-  readonly membership: Membership
-  /** Of the entry, or the snapshot, that says so: it may not be committed yet. */
-  readonly membershipIndex: number
-  /** Only where this member leads. */
-  readonly followers: ReadonlyArray<FollowerStatus>
-  /** Why this member takes part no more; undefined while it does. */
-  readonly fenced: string | undefined
-  /** Its log has no space left: it stands still until there is some, and does not lead. Undefined where there is. */
-  readonly noSpace: string | undefined
-}
-
-/** One step of who takes part. `promote`: a learner that has caught up gets a vote. */
-export type MembershipChange =
-  | { readonly _tag: "AddLearner"; readonly member: Member }
-  | { readonly _tag: "Promote"; readonly nodeId: number }
-  | { readonly _tag: "Remove"; readonly nodeId: number }
-  | { readonly _tag: "SetAddress"; readonly member: Member }
 
 export interface RaftNodeService {
   readonly storeId: string

@@ -2,7 +2,7 @@
 import type { Membership } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
-import type { MembershipChange } from "../src/RaftNode.js"
+import type { MembershipChange } from "../src/core/MembershipChange.js"
 import { until } from "./support/Group.js"
 import { SocketGroup } from "./support/SocketGroup.js"
 

@@ -69,7 +69,10 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
       },
       forks: () => log.forks,
       expose: () => Effect.void,
-      fork: () => Effect.sync(() => fork(openedAt))
+      fork: () => Effect.sync(() => fork(openedAt)),
+      forkPrivately: () => Effect.die("no private fork is needed"),
+      openings: () => [],
+      recordOpenings: () => Effect.void
     }
     log.end = end
     const life = await run(LogLife.open(shard, topic, positions, undefined, history))

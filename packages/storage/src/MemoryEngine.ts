@@ -3,7 +3,7 @@
  *
  * At the bound, each append applies retention to its shard and to the next 1,000 shards that have one. What does not fit then is refused as
  * `full`, and nothing else is dropped.
- * By default a tenant leaves a part of the free space to the others.
+ * A tenant leaves a part of the free space to the others.
  */
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -24,12 +24,8 @@ import type { StorageError } from "./StorageError.js"
 import { definiteError } from "./WriteOutcome.js"
 
 export interface MemoryEngineOptions {
-  /** Bytes that all shards may hold together; 256 MiB. */
+  /** Bytes that all shards may hold together, including the memory that it takes to keep each batch; 256 MiB. */
   readonly bytesMax?: number | undefined
-  /** Whether `bytesMax` also counts the memory that it takes to keep each batch; false. */
-  readonly countsOverhead?: boolean | undefined
-  /** Whether a tenant must leave a part of the free space to the others; true. */
-  readonly hasFairShares?: boolean | undefined
   /** Largest batch; 16 MiB. */
   readonly batchBytesMax?: number | undefined
   /** How long compaction keeps the record that removes a key; 5 minutes. */
@@ -45,11 +41,13 @@ const looksPerAppendMax = 1000
 /** The memory of a batch beyond its bytes: its view and its slot in the shard's list. */
 const batchOverheadBytes = 120
 
-/** The batches are counted apart from their bytes, because `countsOverhead` may change while they are held. */
 interface Usage {
   sizeBytes: number
   batchCount: number
 }
+
+const bytesOf = (usage: Usage | undefined): number =>
+  usage === undefined ? 0 : usage.sizeBytes + usage.batchCount * batchOverheadBytes
 
 class MemoryLog implements MemoryHost {
   readonly shardsByName = new Map<string, MemoryShard>()
@@ -59,8 +57,6 @@ class MemoryLog implements MemoryHost {
   #roomCursor: Iterator<MemoryShard> | undefined
   bytesMax = 0
   readonly batchBytesMax: number
-  #hasFairShares = true
-  #overheadBytes = 0
   readonly #usage: Usage = { sizeBytes: 0, batchCount: 0 }
   readonly #usageByTenant = new Map<string, Usage>()
   closed = false
@@ -82,22 +78,16 @@ class MemoryLog implements MemoryHost {
     return this.#usage
   }
 
-  configure({ bytesMax, countsOverhead = false, hasFairShares = true }: MemoryEngineOptions): void {
+  configure({ bytesMax }: MemoryEngineOptions): void {
     this.bytesMax = bytesMax ?? 256 * 1024 * 1024
-    this.#hasFairShares = hasFairShares
-    this.#overheadBytes = countsOverhead ? batchOverheadBytes : 0
-  }
-
-  #bytesOf(usage: Usage | undefined): number {
-    return usage === undefined ? 0 : usage.sizeBytes + usage.batchCount * this.#overheadBytes
   }
 
   shortage(tenant: string, sizeBytes: number): string | undefined {
-    const freeBytes = this.bytesMax - this.#bytesOf(this.#usage) - sizeBytes - this.#overheadBytes
+    const freeBytes = this.bytesMax - bytesOf(this.#usage) - sizeBytes - batchOverheadBytes
     if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes: see storage.memory.bytesMax`
     if (processMemory.refusesState) return "the node is short of memory: see node.memoryBytes"
-    const heldBytes = this.#bytesOf(this.#usageByTenant.get(tenant))
-    if (!this.#hasFairShares || heldBytes <= heldPerFreeMax * freeBytes) return undefined
+    const heldBytes = bytesOf(this.#usageByTenant.get(tenant))
+    if (heldBytes <= heldPerFreeMax * freeBytes) return undefined
     return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes; see storage.memory.bytesMax`
   }
 
@@ -205,7 +195,7 @@ const service = (log: MemoryLog): ShardEngineService => ({
   fenced: () => (log.closed ? definiteError({ reason: "closed", message: "the storage engine was closed" }) : undefined)
 })
 
-/** `bytesMax`, `countsOverhead` and `hasFairShares` may change; the rest stays as it was first. */
+/** `bytesMax` may change; the rest stays as it was first. */
 export const make = (given: Options<MemoryEngineOptions> = {}) =>
   Effect.gen(function* () {
     const live = liveOf(given)

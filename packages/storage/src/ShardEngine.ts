@@ -14,7 +14,7 @@ import type { Shard, ShardOptions } from "./Shard.js"
 import type { ShardDamage, SoundCopy } from "./ports/ShardDamage.js"
 import type { SharedTier } from "./ports/SharedTier.js"
 import type { StorageError } from "./StorageError.js"
-import type { TierWriters } from "./tier/TierWriters.js"
+import type { TierWriters } from "./ports/TierWriters.js"
 import type { TopicDefinitions } from "./ports/TopicDefinitions.js"
 
 /** The state of an engine's `DiskReserve`. */

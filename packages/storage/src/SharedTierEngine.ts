@@ -24,7 +24,7 @@ import { ObjectStore } from "./ObjectStore.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
 import type { TieredEngineOptions } from "./TieredEngine.js"
-import { copyMarkerName } from "./tier/TierWriters.js"
+import { copyMarkerName } from "./tier/writerMarks.js"
 import { definiteError } from "./WriteOutcome.js"
 import { wrapEngine } from "./wrapEngine.js"
 

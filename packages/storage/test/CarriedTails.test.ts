@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
 import { cleanInRounds } from "../src/engines/file/cleaning/cleanInRounds.js"
-import { type FileLogOptions, fileLogDefaults } from "../src/engines/file/FileLogOptions.js"
+import type { FileLogOptions } from "../src/engines/file/FileLogOptions.js"
 import { prepareCopy } from "../src/engines/file/backup/FileLogCopy.js"
 import { flushLog, rewriteLog } from "../src/engines/file/rewriteLog.js"
 import { scrub } from "../src/engines/file/recovery/Scrub.js"
@@ -15,7 +15,6 @@ import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, appendBatch, batchOf, idOf, readAll, run, seeded, startBare } from "./Support.js"
 
 const options: Partial<FileLogOptions> = {
-  carriesTails: true,
   shortTailsMax: 8,
   walFileBytes: 1024 * 1024,
   groupBytesMax: 65_536
@@ -94,10 +93,9 @@ describe("a checkpoint", () => {
     expect(calls[1]).toBeLessThanOrEqual(calls[0] + 2)
   })
 
-  it("carries nothing for a few shards, so their catalog keeps its format", async () => {
+  it("carries nothing for a few shards", async () => {
     const { close, disk } = await carrying(7)
     expect(tailsFiles(disk)).toEqual([])
-    expect(disk.content("/data/catalog").toString()).toContain('"format":1')
     await close()
   })
 
@@ -112,7 +110,7 @@ describe("a checkpoint", () => {
     await fileLog.checkpoint()
     expect(tailsFiles(disk)).toEqual([path])
     expect(disk.sizeOf(path) - sizeBytes).toBeLessThan(300)
-    expect(disk.content("/data/catalog").toString()).toContain('"format":4')
+    expect(disk.content("/data/catalog").toString()).toContain('"tails":')
     await close()
   })
 
@@ -137,43 +135,6 @@ describe("a checkpoint", () => {
     await fileLog.checkpoint()
     expect(batch.every((byte) => byte === 0)).toBe(true)
     expect(await valuesOf(shards[50])).toEqual(["1 of 50", "lent"])
-    await close()
-  })
-})
-
-describe("a directory that an earlier release must be able to open", () => {
-  const formatOf = (disk: SimulatedDisk) => Number(/"format":(\d)/.exec(disk.content("/data/catalog").toString())?.[1])
-
-  it("gets no carried tails by default, until the option is turned on", async () => {
-    const { checkpoint, close, disk, fileLog, write } = await carrying(20, { carriesTails: fileLogDefaults.carriesTails })
-    expect([formatOf(disk), tailsFiles(disk)]).toEqual([1, []])
-    fileLog.configure({ ...fileLog.options, carriesTails: true })
-    await write(2)
-    await checkpoint()
-    expect(formatOf(disk)).toBe(4)
-    await close()
-  })
-
-  it("loses the file, and no record, once the option is turned off", async () => {
-    const { close, disk, fileLog, tick } = await carrying(20)
-    expect(formatOf(disk)).toBe(4)
-    fileLog.configure({ ...fileLog.options, carriesTails: false })
-    await tick()
-    expect([formatOf(disk), tailsFiles(disk)]).toEqual([1, []])
-    expect(await valuesAfterCrash(disk, "t10")).toEqual(["1 of 10"])
-    await close()
-  })
-
-  it("keeps the file for a while after a start without the option, which the compatibility level may still turn on", async () => {
-    const { close: stop, disk } = await carrying(40)
-    await stop()
-    const { close, fileLog, tick } = await startBare(disk, { ...options, carriesTails: false })
-    await tick()
-    await fileLog.checkpoint()
-    expect(formatOf(disk)).toBe(4)
-    for (let count = 0; count < 60; count++) await tick()
-    expect([formatOf(disk), tailsFiles(disk)]).toEqual([3, []])
-    expect(await valuesAfterCrash(disk, "t30")).toEqual(["1 of 30"])
     await close()
   })
 })

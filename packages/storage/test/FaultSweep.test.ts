@@ -24,7 +24,7 @@ const largeBatchBytes = 500
 /** Half of the starts leave the audit of segments for later, so that the engine also works among the files that a crash has left. */
 const startEngine = (disk: SimulatedDisk) => {
   const segmentsCheckedAtStartMax = disk.random() < 0.5 ? -1 : Number.POSITIVE_INFINITY
-  return startBare(disk, { largeBatchBytes, carriesTails: true, shortTailsMax: 0, segmentsCheckedAtStartMax })
+  return startBare(disk, { largeBatchBytes, shortTailsMax: 0, segmentsCheckedAtStartMax })
 }
 
 type Started = Awaited<ReturnType<typeof startEngine>>

@@ -446,6 +446,7 @@ it("finds the engine that a topic asks for, and reports its figures", async () =
     counter: () => bytes,
     observableCounter: () => {},
     gauge: (name, _help, reader) => void read.set(name, reader),
+    gauges: () => {},
     histogram: () => ({ observe: (took) => void seconds.push(took) }),
     snapshot: () => new Map(),
     value: () => undefined,

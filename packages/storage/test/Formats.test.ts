@@ -85,15 +85,17 @@ describe("formats on disk, frozen", () => {
     expect(bytes[positionInSplit(36, parts)]).toBe(0xab)
   })
 
-  it("catalog of formats 2 and 4, and none after them", () => {
+  it("catalog of formats 1 to 4, and none after them", () => {
     const cuts = [{ shardNumber: 3, walSequence: 9, offset: 20 }]
-    const catalog = { format: 2, cuts, walSequence: 9, nextShardNumber: 4, shards: [] } as const
-    expect(encodeCatalog(catalog).toString("utf8", 9)).toBe(
-      '{"format":2,"walSequence":9,"nextShardNumber":4,"shards":[],"cuts":[{"shardNumber":3,"walSequence":9,"offset":20}]}'
-    )
-    expect(decodeCatalog(encodeCatalog(catalog))).toEqual(catalog)
-    expect(() => decodeCatalog(encodeCatalog({ ...catalog, format: 5 as 2 }))).toThrow(/has format 5/)
-    const carrying = { ...catalog, format: 3, tails: { generation: 2, sizeBytes: 90 } } as const
+    const catalog = { cuts, walSequence: 9, nextShardNumber: 4, shards: [] }
+    const stored = (format: number) => {
+      const json = `{"format":${format},"walSequence":9,"nextShardNumber":4,"shards":[],"cuts":[{"shardNumber":3,"walSequence":9,"offset":20}]}`
+      return Buffer.from(`${crc32c(Buffer.from(json)).toString(16).padStart(8, "0")}\n${json}`)
+    }
+    expect(encodeCatalog(catalog)).toEqual(stored(4))
+    for (const format of [1, 2, 3, 4]) expect(decodeCatalog(stored(format))).toEqual(catalog)
+    expect(() => decodeCatalog(stored(5))).toThrow(/has format 5/)
+    const carrying = { ...catalog, tails: { generation: 2, sizeBytes: 90 } }
     expect(encodeCatalog(carrying).toString("utf8", 9)).toMatch(/^\{"format":4,.*,"tails":\{"generation":2,"sizeBytes":90\}\}$/)
     expect(decodeCatalog(encodeCatalog(carrying))).toEqual(carrying)
   })
@@ -153,16 +155,14 @@ describe("formats on disk, frozen", () => {
     const segment = new Segment(3, 10, 2, 1700000000000)
     Object.assign(segment, { endOffset: 20, sizeBytes: 300, indexBytes: 40, maxTimestampMs: 5, sealed: true, clean: true })
     const bytes = encodeCatalog({
-      format: 1,
       cuts: [],
       walSequence: 9,
       nextShardNumber: 4,
       shards: [{ number: 3, name: "default/a/0", startOffset: 11, storedOffset: 20, segments: [segment] }]
     })
-    expect(bytes.toString()).toMatchInlineSnapshot(`
-      "01582fd4
-      {"format":1,"walSequence":9,"nextShardNumber":4,"shards":[[3,"default/a/0",11,20,[[10,20,2,300,40,5,1700000000000,1,1]]]]}"
-    `)
+    const rest = '"walSequence":9,"nextShardNumber":4,"shards":[[3,"default/a/0",11,20,[[10,20,2,300,40,5,1700000000000,1,1]]]]}'
+    expect(bytes.toString("utf8", 9)).toBe(`{"format":4,${rest}`)
+    expect(decodeCatalog(Buffer.from(`01582fd4\n{"format":1,${rest}`))).toEqual(decodeCatalog(bytes))
     expect(decodeCatalog(bytes).shards[0]?.segments[0]).toEqual(segment)
     for (let at = 0; at < bytes.length; at++) {
       const damaged = Buffer.from(bytes)
@@ -173,7 +173,7 @@ describe("formats on disk, frozen", () => {
   })
 })
 
-it("writes a long catalog in lines that earlier releases read as one JSON text", () => {
+it("writes a long catalog in lines that are together one JSON text", () => {
   const shards = Array.from({ length: 1001 }, (_, at) => ({
     number: at + 1,
     name: `default/orders/${at}`,
@@ -182,7 +182,7 @@ it("writes a long catalog in lines that earlier releases read as one JSON text",
     segments: [new Segment(at + 1, 0, 0, 5)]
   }))
   const cuts = [{ shardNumber: 1, walSequence: 2, offset: 3 }]
-  const catalog = { format: 3, cuts, walSequence: 2, nextShardNumber: 1002, shards } as const
+  const catalog = { cuts, walSequence: 2, nextShardNumber: 1002, shards } as const
   const bytes = encodeCatalog(catalog)
   expect(decodeCatalog(bytes)).toEqual(catalog)
   const text = JSON.parse(bytes.toString("utf8", 9))

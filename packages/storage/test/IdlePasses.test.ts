@@ -220,7 +220,7 @@ describe("the tier", () => {
 })
 
 it("looks at a bounded number of shards for an append to the full memory engine, and at all of them in turn", async () => {
-  const { open } = await started(MemoryEngine.layer({ bytesMax: 3000, hasFairShares: false, cleanIntervalMs: hourMs }))
+  const { open } = await started(MemoryEngine.layer({ bytesMax: 3000, cleanIntervalMs: hourMs }))
   const retained = { ...plainOptions, retentionMs: hourMs }
   for (let index = 0; index < 2500; index++) await open(`idle-${index}`, retained)
   const [last, writer] = [await open("last", retained), await open("writer")]

@@ -14,7 +14,6 @@ const large = (name: string | number) => String(name).padEnd(1000, ".")
 const put = (shard: Shard, value: string) => append(shard, [{ key: "k", value }])
 const valuesOf = async (shard: Shard) => (await readAll(shard)).map(({ value }) => value)
 const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes: 500, walFileBytes: 32_768, openFilesMax: 32 })
-const formatOf = (disk: SimulatedDisk) => JSON.parse(disk.content("/data/catalog").toString("utf8", 9)).format
 
 class CountingDisk extends SimulatedDisk {
   segmentBytes = 0
@@ -49,19 +48,6 @@ const started = async (random = () => 0.1) => {
 }
 
 describe("large batches", () => {
-  it("change the catalog's format before the log refers to one, and not earlier", async () => {
-    const disk = new CountingDisk(() => 0.1)
-    const { close, engine, open } = await startEngine(disk)
-    const shard = await open("a")
-    await put(shard, "small")
-    await run(engine.clean)
-    expect(formatOf(disk)).toBe(1)
-    disk.segmentBytes = 0
-    while (disk.segmentBytes === 0) await put(shard, large(0))
-    expect(formatOf(disk.restarted("lost"))).toBe(2)
-    await close()
-  })
-
   it.each(["os", "interval", "fsync"] as const)("are written once, among small ones, with durability %s", async (durability) => {
     const { close, disk, engine, open } = await started(seeded(1))
     const shard = await open("a", { ...plainOptions, durability })

@@ -1,4 +1,3 @@
-import { LiveCell } from "@effectmq/schemas/config/Live"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it } from "vitest"
@@ -47,9 +46,8 @@ it("leaves room for another tenant when one has written until it was refused", a
   await append(first, records)
 })
 
-it("counts the memory of each batch if asked to, and frees it with a trim, a compaction and a removal", async () => {
-  const options = new LiveCell<MemoryEngine.MemoryEngineOptions>({ bytesMax: 20_000, hasFairShares: false })
-  running = await start(MemoryEngine.layer(options))
+it("counts the memory of each batch, and frees it with a trim, a compaction and a removal", async () => {
+  running = await start(MemoryEngine.layer({ bytesMax: 20_000 }))
   const { engine } = running
   const shard = await running.open("t", { ...plainOptions, cleanup: "compact" })
   /** Returns the number of batches that were appended. */
@@ -58,12 +56,10 @@ it("counts the memory of each batch if asked to, and frees it with a trim, a com
       () => fill(target, count + 1),
       () => count
     )
-  const batchBytes = (await fill().then((count) => shard.sizeBytes() / count)) + 120
-  const fitting = Math.floor(20_000 / batchBytes)
-  expect(shard.sizeBytes()).toBeGreaterThan(19_900)
-  options.set({ ...options.current, countsOverhead: true })
-  await Effect.runPromise(shard.trim(shard.committedOffset() - fitting))
-  expect(await fill()).toBe(0)
+  const fitting = await fill()
+  const batchBytes = shard.sizeBytes() / fitting + 120
+  // A single tenant may fill seven eighths of the engine.
+  expect(fitting).toBe(Math.floor(((20_000 - batchBytes) * 7) / 8 / batchBytes) + 1)
   await Effect.runPromise(shard.trim(shard.committedOffset()))
   expect(await fill()).toBe(fitting)
   await Effect.runPromise(engine.clean)

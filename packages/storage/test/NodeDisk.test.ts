@@ -5,7 +5,7 @@ import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync, write
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
-import { addTierWriter } from "@effectmq/storage/tier/TierWriters"
+import { addTierWriter } from "@effectmq/storage/tier/writerMarks"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 
 const disk = NodeDisk.make

@@ -32,7 +32,6 @@ export class ObjectCluster {
   readonly topics: Array<Topic> = []
   readonly nodes: Array<ObjectNode> = []
   isWriting = true
-  knowsSharedObjects = true
   private lastNodeId = 0
   private lastValue = 0
 
@@ -48,8 +47,7 @@ export class ObjectCluster {
       const sharing: ObjectEngine.Sharing = {
         nodeId: ++this.lastNodeId,
         mayTake: ({ topic }) =>
-          this.liveTopics.some(({ name, owner }) => name === topic && owner === node) ? Effect.void : Effect.fail(notOwner),
-        knowsSharedObjects: () => this.knowsSharedObjects
+          this.liveTopics.some(({ name, owner }) => name === topic && owner === node) ? Effect.void : Effect.fail(notOwner)
       }
       node = await this.objects.start({ sharing }, engineLayer).catch(() => undefined)
       if (node === undefined) continue

@@ -4,7 +4,7 @@ import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { beforeEach, expect, it, onTestFinished } from "vitest"
-import { decodeWhole } from "../src/disk/CheckedJson.js"
+import { decodeWhole, encodeChecked } from "../src/disk/CheckedJson.js"
 import { type ObjectNode, ObjectWorld, quickMerges, type StoreRequest } from "./ObjectWorld.js"
 import { append, idOf, plainOptions, readAll, run } from "./Support.js"
 
@@ -108,38 +108,15 @@ simulated("gives a shard segments of its own once it is large or old", async () 
   await expectValues(node, "small", 3)
 })
 
-simulated("writes only what 0.7.0 can take over until every node knows shared objects", async () => {
-  let isKnown = false
-  const sharing = { nodeId: 1, mayTake: () => Effect.void, knowsSharedObjects: () => isKnown }
-  const { node, shards } = await started(["a", "b"], { sharing })
-  const asOlderRelease = () =>
-    decodeWhole("checkpoint", "", Buffer.from(objects.objects().get(objects.keys(/checkpoint$/)[0]) ?? ""))
-  await write(node, shards, 8)
-  await sleep(mergedMs)
-  expect([keysOf("put", sharedObjects), objects.keys(logObjects)]).toEqual([[], []])
-  expect(asOlderRelease).not.toThrow()
-  isKnown = true
-  await write(node, shards, 2)
-  await sleep(mergedMs)
-  expect(objects.keys(sharedObjects)).toHaveLength(1)
-  expect(asOlderRelease).toThrow("written by a later release")
-})
-
-simulated("reads and cleans the shared objects of an earlier run while it may write no new ones", async () => {
-  const sharing = (isKnown: boolean) => ({ nodeId: 1, mayTake: () => Effect.void, knowsSharedObjects: () => isKnown })
-  const options = { sweepIntervalMs: 3_600_000, sharedMsMax: 3_600_000 }
-  const earlier = await started(["deleted", "kept"], { ...options, sharing: sharing(true) })
-  await write(earlier.node, earlier.shards, 2)
-  await sleep(mergedMs)
-  earlier.node.process.kill()
-  requests.length = 0
-  const { node } = await started(["deleted", "kept"], { ...options, sharing: sharing(false) })
-  await expectValues(node, "kept", 2)
-  expect(objects.holding("<kept:")).toEqual([expect.stringMatching(sharedObjects)])
-  await node.run(() => run(node.engine.remove(idOf("deleted"))))
-  await sleep(purgeAfterMs + mergedMs)
-  expect([objects.holding("<deleted:"), objects.keys(sharedObjects), keysOf("put", sharedObjects)]).toEqual([[], [], []])
-  await expectValues(node, "kept", 2)
+simulated("takes over a log whose checkpoint has form 1", async () => {
+  const { node, shards } = await started(["a"], { checkpointObjects: 1, mergeRunsMax: 64, mergeAfterMs: 3_600_000 })
+  await write(node, shards, 4)
+  await sleep(cleanIntervalMs)
+  node.process.kill()
+  const [key] = objects.keys(/checkpoint$/)
+  const checkpoint = decodeWhole("checkpoint", key, Buffer.from(objects.objects().get(key) ?? ""), 2)
+  Effect.runSync(objects.inner.put(key, encodeChecked("checkpoint", checkpoint, 1)))
+  await expectValues(await objects.start(), "a", 4)
 })
 
 for (const isRestarted of [false, true]) {

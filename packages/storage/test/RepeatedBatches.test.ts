@@ -41,7 +41,6 @@ const started = async () => {
 
 it("are written to the log once, and survive a power loss, across several files", async () => {
   const { close, disk, journal, shard } = await started()
-  expect(JSON.parse(disk.content("/data/catalog").toString("utf8", 9)).format).toBe(3)
   const values = Array.from({ length: 60 }, (_, index) => String(index).padEnd(2000, "."))
   for (const [offset, value] of values.entries()) {
     await putEntry(journal, batchAt(offset, value))

@@ -113,7 +113,7 @@ it("files that are written before the audit stay, and inherit nothing from lefto
   const disk = await diskWith(["a"], 12)
   for (const name of ["0-0-1.log", "0-0-2.log", "1-0-1.log", "2-0-0.log", "2-0-0.index", "3-0-0.log", "other"])
     disk.replace(pathOf(name), stale)
-  const options = { carriesTails: true, shortTailsMax: 0 }
+  const options = { shortTailsMax: 0 }
   const { audit, fileLog, put } = await restart(disk, options)
   await put("flushed", "small")
   await flushLog(fileLog)

@@ -106,7 +106,6 @@ it("puts large batches into the log if their segment has no space", async () => 
   const { afterPowerLoss, disk, fileLog, synced } = await started()
   const values = ["a", "b", "c", "d"].map((letter) => letter.repeat(600))
   await append(synced, record(values[0]))
-  await until(() => fileLog.frames.savedFormat > 1)
   await append(synced, record(values[1]))
   disk.hasNoSpaceFor = ({ path }, buffer) => path.endsWith(".log") && Buffer.from(buffer).includes("ddd")
   await Promise.all(values.slice(2).map((value) => append(synced, record(value))))

@@ -55,7 +55,7 @@ describe("a trimmed shard of the file engine", () => {
     const disk = new SimulatedDisk(() => 0.9)
     await (await startBare(disk)).close()
     const shards = [{ number: 1, name: "default/t/0", startOffset: 2, storedOffset: 0, segments: [] }]
-    await saveCatalog(disk, "/data", { format: 1, cuts: [], walSequence: 1, nextShardNumber: 2, shards })
+    await saveCatalog(disk, "/data", { cuts: [], walSequence: 1, nextShardNumber: 2, shards })
     const left = disk.restarted("kept")
     const after = await startBare(left)
     const again = await after.open("t", { durability: "os", cleanup: "delete" })

@@ -1,6 +1,6 @@
 /**
  * The binary form of `commit` and `synced`. Every entry causes both messages, and as JSON they are almost as large as a small entry.
- * A node sends this form only to a node that has announced `readsCompact`. The first byte differs from that of an entry and of JSON.
+ * The first byte differs from that of an entry and of JSON.
  *
  *     commit:  u8 2, varlong index, varlong (index - floor)
  *     synced:  u8 3, varlong index, varlong flags (1: isWhole, 2: canOwn)

@@ -24,7 +24,7 @@ export const Position = Schema.Struct({
   /** It has acknowledged nothing beyond this. Absent: it cannot know, since its disk was lost. */
   end: Schema.optional(LogEnd),
   epochs: Schema.Array(LogEnd),
-  /** The last entry that a whole replica has applied, and so knows to be committed. Version 0.6.0 does not send it. */
+  /** The last entry that a whole replica has applied, and so knows to be committed. Absent if the replica is not whole. */
   applied: Schema.optional(LogEnd)
 })
 export type Position = typeof Position.Type
@@ -50,25 +50,34 @@ export type ShardState<Options = OpenOptions> = Omit<typeof ShardState.Type, "op
 const CleanedShard = Schema.Struct({ key: Schema.String, born: Schema.Number, start: Schema.Number, compacted: Schema.Number })
 export type CleanedShard = typeof CleanedShard.Type
 
-/** The sender knows the message `cleaned`. Before 0.7.1, each replica applies retention and compaction by itself. */
-const knowsCleaned = Schema.optional(Schema.Boolean)
+/**
+ * Every node has these abilities, so this release does not read them. It still announces them, because a node of 0.10.0 falls back to an
+ * older protocol without them.
+ */
+export const ownerAbilities = { knowsCleaned: true, readsCompact: true, readsRoom: true } as const
+export const replicaAbilities = {
+  knowsCleaned: true,
+  repeatsCommits: true,
+  readsCompact: true,
+  answersPings: true,
+  takesShards: true
+} as const
 
-/** The sender can read a `CompactMessage`. Release 0.6.0 cannot. */
-const readsCompact = Schema.optional(Schema.Boolean)
+const Ability = Schema.optional(Schema.Boolean)
 
 export const OwnerMessage = orLaterKinds(
   Schema.Union([
     /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
-    /** From now on the replica refuses older epochs. `readsRoom`: the owner knows the message `room`, which release 0.7.0 does not. */
+    /** From now on the replica refuses older epochs. */
     kind("hello", {
       groupId: Schema.Number,
       epoch: Schema.Number,
-      knowsCleaned,
-      readsCompact,
-      readsRoom: Schema.optional(Schema.Boolean)
+      knowsCleaned: Ability,
+      readsCompact: Ability,
+      readsRoom: Ability
     }),
-    /** The first shards of the next `copy` or `volatile`. It is not answered, and is sent only to a replica that has announced `takesShards`. */
+    /** The first shards of the next `copy` or `volatile`. It is not answered. */
     kind("shards", { shards: Schema.Array(ShardState) }),
     kind("copy", { lineage: Schema.Number, shards: Schema.Array(ShardState) }),
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
@@ -77,25 +86,23 @@ export const OwnerMessage = orLaterKinds(
     kind("cleaned", { shards: Schema.Array(CleanedShard) }),
     /** The shards of engine memory, for the next owner. Continued as `copy` is. */
     kind("volatile", { shards: Schema.Array(ShardState) }),
-    /** Asks whether the replica still follows this epoch. It is sent only to a replica that has announced `answersPings`. */
+    /** Asks whether the replica still follows this epoch. */
     kind("ping", { number: Schema.Number })
   ])
 )
-/** The parameter remains for programs written against 0.6.0. */
-export type OwnerMessage<_Options = OpenOptions> = typeof OwnerMessage.Type
+export type OwnerMessage = typeof OwnerMessage.Type
 
 export const ReplicaMessage = orLaterKinds(
   Schema.Union([
     /** `canOwn`: its disk takes writes, and its node serves clients. */
     kind("synced", { index: Schema.Number, isWhole: Schema.Boolean, canOwn: Schema.Boolean }),
-    /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
     kind("position", {
       position: Position,
-      knowsCleaned,
-      repeatsCommits: Schema.optional(Schema.Boolean),
-      readsCompact,
-      answersPings: Schema.optional(Schema.Boolean),
-      takesShards: Schema.optional(Schema.Boolean),
+      knowsCleaned: Ability,
+      repeatsCommits: Ability,
+      readsCompact: Ability,
+      answersPings: Ability,
+      takesShards: Ability,
       /** Its node is set to share one copy in the tier with the other replicas. */
       sharesTier: Schema.optional(Schema.Boolean)
     }),

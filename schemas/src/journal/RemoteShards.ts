@@ -16,9 +16,9 @@ export const remoteShardsChannel = "shards/1"
 export const Failure = Schema.Struct({
   reason: Schema.String,
   message: Schema.String,
-  /** The write may turn out to be stored. Version 0.6.0 does not send this. */
+  /** The write may turn out to be stored. */
   isOutcomeUnknown: Schema.optional(Schema.Boolean),
-  /** The primary's disk takes no more writes. Version 0.6.0 does not send this. */
+  /** The primary's disk takes no more writes. */
   isDeviceFault: Schema.optional(Schema.Boolean)
 })
 export type Failure = typeof Failure.Type
@@ -30,7 +30,6 @@ export const RemoteShardState = Schema.Struct({
   committed: Schema.Number,
   localStart: Schema.Number,
   tieredEnd: Schema.Number,
-  /** Version 0.6.0 does not send this. */
   tieredTimestampMsMax: Schema.optional(Schema.Number),
   sizeBytes: SentNumber
 })
@@ -44,7 +43,7 @@ export const Offer = kind("offer", {
   ),
   /** Of all shards. */
   keys: Schema.Array(Schema.String),
-  /** The primary answers the call `barrier`. Version 0.7.0 does not. */
+  /** Always true. An owner of 0.10.0 sends the call `barrier` only if this is set. */
   hasReadBarrier: Schema.optional(Schema.Boolean)
 })
 export type Offer = typeof Offer.Type
@@ -94,8 +93,7 @@ const Call = Schema.Union([
   /** Answers 1 if a majority of the replicas still follows the epoch, and 0 if that cannot be shown. */
   Schema.Struct({ of: Schema.Literal("barrier") })
 ])
-/** The parameter remains for programs written against 0.6.0, as does that of `RemoteOwnerMessage`. */
-export type Call<_Options = OpenOptions> = typeof Call.Type
+export type Call = typeof Call.Type
 
 /** `failed`: it could, but the group has failed there a moment ago. */
 const Readiness = Schema.Literals(["ready", "failed", "unable"])
@@ -108,4 +106,4 @@ export const RemoteOwnerMessage = orLaterKinds(
     kind("serving", {})
   ])
 )
-export type RemoteOwnerMessage<_Options = OpenOptions> = typeof RemoteOwnerMessage.Type
+export type RemoteOwnerMessage = typeof RemoteOwnerMessage.Type

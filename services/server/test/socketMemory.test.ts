@@ -53,5 +53,5 @@ it("on Linux, tells how much input waits in the system", async () => {
   const [socket] = (await once(server, "connection")) as [Socket]
   onTestFinished(() => void [socket.destroy(), client.destroy(), server.close()])
   client.write(Buffer.alloc(1000))
-  await expect.poll(() => limits.inputBytesOf?.(socket), { timeout: 10_000 }).toBe(1000)
+  await expect.poll(() => limits.inputBytesOf(socket), { timeout: 10_000 }).toBe(1000)
 })

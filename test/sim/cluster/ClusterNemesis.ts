@@ -1,7 +1,8 @@
 /**
  * What goes wrong with a Raft group besides its links and clocks: members, their disks, who leads and who belongs to it.
  */
-import type { MembershipChange, RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { MembershipChange } from "@effectmq/raft/core/MembershipChange"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import * as Exit from "effect/Exit"
 import type { Action, ClusterPlan } from "./ClusterPlan.js"
 import type { Member } from "./Member.js"

@@ -2,7 +2,7 @@
  * Faults that aim: they wait for the moment in which a group is most easily hurt, and strike within a few messages of it. Chance alone
  * seldom comes there.
  */
-import type { MembershipChange } from "@effectmq/raft/RaftNode"
+import type { MembershipChange } from "@effectmq/raft/core/MembershipChange"
 import type { Membership } from "@effectmq/schemas/raft/Membership"
 import type { Member } from "./Member.js"
 import type { ClusterNemesisParts } from "./ClusterNemesis.js"

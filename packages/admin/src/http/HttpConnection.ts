@@ -242,7 +242,7 @@ export class HttpConnection implements MemoryConsumer {
    */
   private waitForIntake(): void {
     if (processMemory.intakeBytes === unlimited || this.socket instanceof TLSSocket) return
-    const bytes = processMemory.sockets?.inputBytesOf?.(this.socket) ?? 0
+    const bytes = processMemory.sockets?.inputBytesOf(this.socket) ?? 0
     if (bytes <= guaranteedBytes) return
     // A paused stream would still fill its buffer, so the handle itself must stop.
     const socket = this.socket as { _handle?: { readStart(): void; readStop(): void } | null }

@@ -52,7 +52,7 @@ export const registerGroupMeters = (
   progress: () => ReadonlyArray<GroupProgress>
 ): void => {
   const each = (name: string, help: string, read: (group: ShardGroup, progress: GroupProgress) => number) =>
-    meters.gauges?.(`effectmq_shard_group_${name}`, help, () =>
+    meters.gauges(`effectmq_shard_group_${name}`, help, () =>
       progress().flatMap((one) => {
         const group = groupOf(metadata.image(), one.groupId)
         return group === undefined ? [] : [{ labels: { group: String(one.groupId) }, value: read(group, one) }]

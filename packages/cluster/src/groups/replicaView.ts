@@ -1,7 +1,7 @@
 /**
  * Lets a protocol read this node's copy of a shard group without owning the group.
  */
-import { asStorageError, keyOf } from "@effectmq/journal/replica/Replica"
+import { asStorageError, keyOf } from "@effectmq/journal/storageCalls"
 import * as Effect from "effect/Effect"
 import type { LocalGroup } from "./LocalGroup.js"
 import type { ReplicaView } from "../ShardGroupsPort.js"

@@ -94,7 +94,7 @@ export const makeBalancer = (nodeId: number, transport: NodeTransportService | u
       yield* NodeRpc.serve(LoadRpcs, loadChannel).pipe(Effect.provide(handlers), Effect.provideService(NodeTransport, transport))
     }
     const meters = yield* Meters
-    meters.gauges?.(
+    meters.gauges(
       "effectmq_shard_group_traffic_bytes_per_second",
       "Bytes appended to and read from the shard group through this node, averaged over about a minute",
       () => ownTraffic().map(({ bytesPerSecond, groupId }) => ({ labels: { group: String(groupId) }, value: bytesPerSecond }))

@@ -69,11 +69,6 @@ export class SharedStores implements Sharing {
     )
   }
 
-  /** False until the metadata have started, because the engine must not merge partitions before their owners are known. */
-  knowsSharedObjects(): boolean {
-    return this.started !== undefined
-  }
-
   readonly layer = Layer.effectDiscard(
     Effect.gen({ self: this }, function* () {
       this.started = yield* Metadata

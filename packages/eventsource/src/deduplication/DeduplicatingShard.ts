@@ -21,8 +21,6 @@ import { adoptCopied, streamByPartition } from "./streamSources.js"
 import type { BatchSourceIds, SourceId } from "./SourceId.js"
 import type { Written } from "../tables/StateTable.js"
 
-export { mirroredSourcesOf } from "./streamSources.js"
-
 /** A plain `Shard` is one too: it ignores the ids, and stores repeats. */
 export interface SourcedShard extends Shard {
   /** The ids that it has stored. */

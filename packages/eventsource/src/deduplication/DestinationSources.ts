@@ -19,8 +19,6 @@ import { countOf, idsOf, isAllNumbered, type PackedIds, packIds, pushId, SourceI
 import type { SourceId } from "./SourceId.js"
 import type { Written } from "../tables/StateTable.js"
 
-export type { PackedIds }
-
 /** What a destination needs of its `SourceTable`. */
 export interface SourceStore {
   readonly numbered?: NumberedBatches

@@ -3,7 +3,7 @@
  */
 import type { NodeLinkAcceptor } from "@effectmq/network/nodes/NodeTransport"
 import { decodeSynced, encodeCommit } from "@effectmq/schemas/journal/CompactMessage"
-import { type OwnerMessage, type Position, ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
+import { type OwnerMessage, ownerAbilities, type Position, ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { TailEntry } from "../core/EntryTail.js"
 import { plentyOfRoom } from "../core/groupRoom.js"
@@ -37,8 +37,6 @@ const redialAfterProblemMs = 2_000
 const awayMsMax = 1_500
 /** A replica that is further behind is not in sync. */
 const lagMsMax = 3_000
-/** A replica of 0.6.0 does its periodic work only when it gets a commit, so it gets an unchanged one after so many ticks. */
-const repeatCommitTicks = 4
 const reportCleaningTicks = 8
 /** A message about so many shards takes a few milliseconds to write and to read. */
 const shardsPerMessage = 1000
@@ -80,14 +78,11 @@ export class Follower implements PingedReplica {
   private isCopyWanted = false
   /** The entries up to this one have been searched for removals that the replica lacks. */
   private searchedIndex = 0
-  /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
+  /** The last commit that was sent on the current link. */
   private commit: { readonly index: number; readonly floor: number } | undefined
-  private repeatsCommits = false
-  private readsCompact = false
-  private takesShards = false
   private ticks = 0
-  /** Absent for a replica that cleans by itself. */
-  private cleaning: CleaningReports | undefined
+  /** Begins anew with each link. */
+  private cleaning = new CleaningReports()
   /** Ticks since its last message; undefined unless the volatile shards are being sent. */
   private handoverSilentTicks: number | undefined
   private mark = { index: 0, atMs: performance.now() }
@@ -111,12 +106,9 @@ export class Follower implements PingedReplica {
   tick(): void {
     if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
       this.link?.close("the replica does not answer during a handover")
-    const isReportDue = ++this.ticks % reportCleaningTicks === 0 || this.cleaning?.isBehind === true
+    const isReportDue = ++this.ticks % reportCleaningTicks === 0 || this.cleaning.isBehind
     if (isReportDue && this.sent !== undefined) this.reportCleaning(this.cleaning)
     this.skipEntriesIfFull()
-    const isRepeatDue = !this.repeatsCommits && this.ticks % repeatCommitTicks === 0
-    // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
-    if (isRepeatDue || !this.canOwn) this.commit = undefined
     if (this.link !== undefined) this.linkedAtMs = performance.now()
     else if (performance.now() - this.linkedAtMs > awayMsMax) this.needsAfter = Number.POSITIVE_INFINITY
     if (this.synced >= this.mark.index) this.mark = { index: this.parts.replica.tail.last, atMs: performance.now() }
@@ -137,8 +129,7 @@ export class Follower implements PingedReplica {
     const index = Math.min(committed, this.sent)
     if (this.commit?.index === index && this.commit.floor === floor) return
     this.commit = { index, floor }
-    const commit = { is: "commit", index, floor } as const
-    this.link?.send(this.readsCompact ? encodeCommit(commit) : commit)
+    this.link?.send(encodeCommit({ is: "commit", index, floor }))
   }
 
   ping(number: number): void {
@@ -220,16 +211,11 @@ export class Follower implements PingedReplica {
     const { epoch, groupId, opened, progressed } = this.parts
     this.link = link
     try {
-      const hello = { is: "hello", groupId, epoch, knowsCleaned: true, readsCompact: true, readsRoom: true } as const
-      const answer = await this.ask(link, hello, "position")
-      const { answersPings, knowsCleaned, position, readsCompact = false, repeatsCommits = false } = answer
-      this.canPing = answersPings === true && !link.isClosed
+      const { position, sharesTier } = await this.ask(link, { is: "hello", groupId, epoch, ...ownerAbilities }, "position")
+      this.canPing = !link.isClosed
       this.position = position
-      this.sharesTier = answer.sharesTier === true
-      this.cleaning = knowsCleaned === true ? new CleaningReports() : undefined
-      this.repeatsCommits = repeatsCommits
-      this.readsCompact = readsCompact
-      this.takesShards = answer.takesShards === true
+      this.sharesTier = sharesTier === true
+      this.cleaning = new CleaningReports()
       progressed()
       await opened
       if (!link.isClosed) await this.catchUp(link, position)
@@ -255,7 +241,7 @@ export class Follower implements PingedReplica {
     const after = tail.endAt(isCopied ? replica.applied : common)
     this.needsAfter = after.index
     // The replica may need this space for the copy. The regular reports repeat everything, because a copy can replace shards.
-    const reports = this.cleaning && position.lineage === replica.position.lineage ? new CleaningReports() : undefined
+    const reports = position.lineage === replica.position.lineage ? new CleaningReports() : undefined
     if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage }, reports)
     if (link.isClosed) return
     this.isCopyWanted = false
@@ -278,7 +264,7 @@ export class Follower implements PingedReplica {
       for (this.reportCleaning(reports); reports?.isMidway === true && !link.isClosed; this.reportCleaning(reports))
         await steps.pause()
       let sent = 0
-      for (; this.takesShards && shards.length - sent > shardsPerMessage && !link.isClosed; sent += shardsPerMessage) {
+      for (; shards.length - sent > shardsPerMessage && !link.isClosed; sent += shardsPerMessage) {
         link.send({ is: "shards", shards: shards.slice(sent, sent + shardsPerMessage) })
         await steps.pause()
       }

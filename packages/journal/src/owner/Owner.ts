@@ -22,7 +22,8 @@ import type { Done, JournalWriter } from "./JournalShard.js"
 import { journalEngine } from "./journalEngine.js"
 import { ReadBarriers } from "./ReadBarriers.js"
 import { SyncRace } from "./SyncRace.js"
-import type { Replica, ReplicaWriter } from "../replica/Replica.js"
+import type { Replica } from "../replica/Replica.js"
+import type { ReplicaWriter } from "../replica/ReplicaOptions.js"
 
 export interface OwnerOptions {
   readonly nodeId: number

@@ -6,7 +6,7 @@
 import { committedIndex } from "../core/Quorum.js"
 
 export interface PingedReplica {
-  /** Whether it is connected, and runs a release that answers pings. */
+  /** Whether it is connected, and has answered the owner's `hello`. */
   readonly canPing: boolean
   /** The number of the latest ping that it has answered. */
   readonly answeredPing: number

@@ -4,7 +4,7 @@
 import type { Call, RemoteShardState } from "@effectmq/schemas/journal/RemoteShards"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { batchTest, withKeyTest } from "@effectmq/storage/KeyPatterns"
-import type { ReadOptions, ReadResult, ShardOptions } from "@effectmq/storage/Shard"
+import type { ReadOptions, ReadResult } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { ShardCopy } from "../owner/JournalShard.js"
@@ -24,7 +24,7 @@ export class RemoteCopy implements ShardCopy {
 
   constructor(
     public state: RemoteShardState,
-    private readonly call: (call: Call<ShardOptions>) => Effect.Effect<Answer, StorageError>
+    private readonly call: (call: Call) => Effect.Effect<Answer, StorageError>
   ) {}
 
   startOffset(): number {

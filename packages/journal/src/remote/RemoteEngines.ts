@@ -61,7 +61,6 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   mustLeave = false
   failure: StorageError | undefined
   changed = () => {}
-  private readonly hasReadBarrier: boolean
   private readonly copies = new Map<string, RemoteCopy>()
   private readonly pending = new Map<number, Pending>()
   private pendingBytes = 0
@@ -85,7 +84,6 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   ) {
     this.groupId = offer.groupId
     this.epoch = offer.epoch
-    this.hasReadBarrier = offer.hasReadBarrier === true
     this.held = new Set(offer.keys)
     this.engines = offer.engines.map((offered) => {
       const fenced = () => {
@@ -114,7 +112,6 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
 
   /** Has the primary run `Owner.readBarrier`. A primary that has given the group to another owner has ended this link. */
   readBarrier(): Promise<boolean> {
-    if (!this.hasReadBarrier) return Promise.resolve(false)
     return new Promise((resolve) => {
       const timer = setTimeout(() => resolve(false), barrierMsMax)
       const hasPassed = Effect.match(this.call({ of: "barrier" }), {

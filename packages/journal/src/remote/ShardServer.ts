@@ -36,8 +36,8 @@ export interface ShardServerOptions {
   readonly run: Run
   /** `isServing` or `isClosed` has changed. */
   readonly changed: () => void
-  /** See `Owner.readBarrier`. Without it the owner has to confirm its ownership by the metadata. */
-  readonly readBarrier?: (() => Promise<boolean>) | undefined
+  /** See `Owner.readBarrier`. */
+  readonly readBarrier: () => Promise<boolean>
 }
 
 interface Lent {
@@ -125,7 +125,7 @@ export class ShardServer {
     const keys: Array<string> = []
     for (const { list, name } of this.options.engines) for (const id of await run(list)) keys.push(keyOf(name, id))
     const engines = this.options.engines.map(({ batchBytesMax, hasTier = false, name }) => ({ name, batchBytesMax, hasTier }))
-    this.link.send({ is: "offer", groupId, epoch, engines, keys, hasReadBarrier: this.options.readBarrier !== undefined })
+    this.link.send({ is: "offer", groupId, epoch, engines, keys, hasReadBarrier: true })
   }
 
   private received(message: RemoteOwnerMessage | Buffer): void {
@@ -185,7 +185,7 @@ export class ShardServer {
   private async answer(call: Call, id: number): Promise<void> {
     const { run } = this.options
     const send = (value: number | RemoteShardState | null) => this.link.send({ is: "answer", id, value })
-    if (call.of === "barrier") return send((await this.options.readBarrier?.()) === true ? 1 : 0)
+    if (call.of === "barrier") return send((await this.options.readBarrier()) ? 1 : 0)
     if (call.of === "clean") {
       await run(this.engineOf(call.engine).clean)
       await this.scanAll()

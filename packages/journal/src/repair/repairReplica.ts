@@ -14,7 +14,8 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { asStorageError, keyOf } from "../storageCalls.js"
 import { RepairLink } from "./RepairLink.js"
 import { type RepairPiece, readForRepair } from "./readForRepair.js"
-import { journalTopic, type Replica } from "../replica/Replica.js"
+import { journalTopic } from "../replica/JournalStore.js"
+import type { Replica } from "../replica/Replica.js"
 
 export interface RepairOptions {
   readonly groupId: number

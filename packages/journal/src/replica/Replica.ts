@@ -21,14 +21,12 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { EntryTail } from "../core/EntryTail.js"
 import { smallEntryBytes } from "../limits.js"
 import { damageOf, keyOf } from "../storageCalls.js"
+import type { Cleaning } from "./CleaningPolicy.js"
 import { isEntryLog, JournalStore } from "./JournalStore.js"
+import { hasRecordsOutside, prepareCopy } from "./prepareCopy.js"
 import type { ReplicaOptions, ReplicaWriter } from "./ReplicaOptions.js"
 import { Rounds } from "./Rounds.js"
-import { type Cleaning, type IsRemovedLater, ShardDamaged, ShardSet } from "./ShardSet.js"
-
-export { asStorageError, keyOf } from "../storageCalls.js"
-export { journalTopic } from "./JournalStore.js"
-export type { ReplicaOptions, ReplicaWriter }
+import { type IsRemovedLater, ShardDamaged, ShardSet } from "./ShardSet.js"
 
 const mebibyte = 1024 * 1024
 const roundBytesMax = 4 * mebibyte
@@ -185,14 +183,14 @@ export class Replica {
       await this.openStore()
       // The owner repeats this call for as long as the disk is full, so the ballast is used only if that frees space.
       const hasEntries = this.isWhole || !this.store.isTrimmedTo(this.state.offset)
-      if (hasEntries || (await this.shards.hasRecordsOutside(shards))) await this.options.logEngine.space?.makeRoomForRemoval?.()
+      if (hasEntries || (await hasRecordsOutside(this.shards, shards))) await this.options.logEngine.space?.makeRoomForRemoval?.()
       if (hasEntries) await this.giveUpWhole()
       else this.resetToCheckpoint()
       if (this.state.lineage !== lineage) {
         await this.shards.clear()
         await this.save({ ...this.state, lineage, atMs: agreedNowMs() })
       }
-      return this.shards.prepareCopy(shards, Math.abs(agreedNowMs() - this.state.atMs))
+      return prepareCopy(this.shards, shards, Math.abs(agreedNowMs() - this.state.atMs))
     })
   }
 
@@ -218,7 +216,7 @@ export class Replica {
       this.volatileEpoch = epoch + 1
       this.volatileEnds = wanted
       await this.volatile.clear()
-      return this.volatile.prepareCopy(wanted, 0)
+      return prepareCopy(this.volatile, wanted, 0)
     })
   }
 
@@ -439,8 +437,8 @@ export class Replica {
   }
 
   private applyRound(): Promise<void> | undefined {
-    const changing = this.shards.allow(this.cleaning)
-    return changing ?? this.shards.startRetention()?.then(() => this.applyEntries()) ?? this.applyEntries()
+    const changing = this.shards.cleaning.allow(this.cleaning)
+    return changing ?? this.shards.cleaning.startRetention()?.then(() => this.applyEntries()) ?? this.applyEntries()
   }
 
   private applyEntries(): Promise<void> | undefined {

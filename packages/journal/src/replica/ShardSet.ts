@@ -14,31 +14,25 @@ import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import { forEachInSteps, slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
-import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { lendRecords } from "@effectmq/storage/batches/FrameMemory"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { withoutCompaction } from "@effectmq/storage/topics/TopicShard"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, Writes } from "../storageCalls.js"
+import { CleaningPolicy } from "./CleaningPolicy.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
-import { isCleaned, PrimaryCleaning } from "./PrimaryCleaning.js"
+import { PrimaryCleaning } from "./PrimaryCleaning.js"
 import { type HeldShard, isOpen, type OpenShard, ShardOpenings } from "./ShardOpenings.js"
-import { sharedOptions, textOfOptions } from "./sharedOptions.js"
+import { sharedOptions } from "./sharedOptions.js"
 
 /** Whether it is certain that the entry at `index`, or a later one, removes the shard that the entry `born` has created. */
 export type IsRemovedLater = (key: string, at: { readonly born: number; readonly index: number }) => boolean
 
 type AppliedEntry = Pick<TailEntry, "bytes"> & Partial<Pick<TailEntry, "logged" | "isOwn">>
-
-/** What the engines may remove by themselves. With `following`, they only compact what the primary has compacted. */
-export type Cleaning = "none" | "following" | "retention" | "all"
-
-const appliesRetention = (cleaning: Cleaning): boolean => cleaning === "retention" || cleaning === "all"
 
 export class ShardDamaged extends Error {
   constructor(readonly key: string) {
@@ -48,16 +42,12 @@ export class ShardDamaged extends Error {
 
 /** Until the owner opens the shard. */
 const keepAll: ShardOptions = { durability: "fsync", cleanup: "delete" }
-/** The shortest that an engine has by default. */
-const tombstoneRetentionMs = 5 * 60_000
-const probesAtOnce = 16
-const smallBatchBytes = 32 * 1024
+export const smallBatchBytes = 32 * 1024
 /** The catalog's records for this many shards fit into the room that `makeRoomForRemoval` makes. */
 const fullDiskRemovalsMax = 16
 const removalsMax = 256
-const retentionsPerStep = 128
 /** Matches no shard of the owner, so the next copy replaces it. */
-const neverBorn = -1
+export const neverBorn = -1
 
 export class ShardSet {
   readonly held = new Map<string, HeldShard>()
@@ -66,23 +56,20 @@ export class ShardSet {
 
   readonly primary: PrimaryCleaning
   readonly openings: ShardOpenings
-  private cleaning: Cleaning = "none"
-  /** The shards whose engines have not been told yet that they may apply retention. */
-  private unretained: Iterator<[string, HeldShard]> | undefined
-  /** The results of `engineOptions` under the current `cleaning`. */
-  private commonOptions = new WeakMap<ShardOptions, ShardOptions>()
+  readonly cleaning: CleaningPolicy
 
   constructor(
     private readonly engines: ReadonlyArray<ShardEngineService>,
     /** The name of the engine that has the store. */
     private readonly storeEngine: string,
-    private readonly run: Run
+    readonly run: Run
   ) {
     this.primary = new PrimaryCleaning(this.held, run)
+    this.cleaning = new CleaningPolicy(this, run)
     this.openings = new ShardOpenings({
       held: this.held,
       run,
-      optionsVersion: () => this.commonOptions,
+      optionsVersion: () => this.cleaning.version,
       open: (key, { options }) => this.opening(key, options),
       roomBytes: () => engines.find(({ name }) => name === storeEngine)?.space?.roomBytes(),
       opened: (key) => this.primary.opened(key)
@@ -183,39 +170,6 @@ export class ShardSet {
     return engine.damage?.().some(({ id }) => keyOf(engine.name, id) === key) === true
   }
 
-  /**
-   * Returns undefined if it is so already. Entries wait for the result, so it covers only the shards that could otherwise lose records, or that
-   * are compacted. A large group starts its retention later, with `startRetention`. A shard that is not open gets its options when it opens.
-   */
-  allow(cleaning: Cleaning): Promise<void> | undefined {
-    if (cleaning === this.cleaning) return undefined
-    const changesRetention = appliesRetention(cleaning) !== appliesRetention(this.cleaning)
-    const startsLater = appliesRetention(cleaning) && this.held.size > retentionsPerStep
-    this.cleaning = cleaning
-    this.commonOptions = new WeakMap()
-    if (changesRetention) this.unretained = startsLater ? this.held.entries() : undefined
-    const urgent: Array<readonly [string, HeldShard]> = []
-    this.held.forEach((held, key) => {
-      if (!isOpen(held)) return
-      if (changesRetention && !startsLater ? isCleaned(held.options) : compacts(held.options.cleanup)) urgent.push([key, held])
-    })
-    return this.load(urgent)
-  }
-
-  /** Gives some more shards their retention. Returns undefined if all have it. It must not run beside `apply`, which may remove them. */
-  startRetention(): Promise<void> | undefined {
-    if (this.unretained === undefined) return undefined
-    const step: Array<readonly [string, HeldShard]> = []
-    while (step.length < retentionsPerStep && this.unretained !== undefined) {
-      const next = this.unretained.next()
-      if (next.done === true) this.unretained = undefined
-      else step.push(next.value)
-    }
-    return this.load(step.filter(([, held]) => isOpen(held) && isCleaned(held.options))).then(() =>
-      this.run(nextTurnOf("journal.shard-set"))
-    )
-  }
-
   async clear(): Promise<void> {
     await this.openings.openAll()
     await this.removeAll([...new Set([...this.held.keys(), ...(await this.storedKeys())])])
@@ -235,79 +189,6 @@ export class ShardSet {
     if (shard.endOffset() === 0) return shard
     await this.run(this.engineOf(key).remove(placeOf(key).id))
     return this.open(key, options)
-  }
-
-  /**
-   * Keeps what can be continued to these shards, and returns where each ends. `behindMs`: how old this copy is. If the owner may have compacted away
-   * tombstones since, continuing would keep deleted keys.
-   */
-  async prepareCopy(wanted: ReadonlyArray<ShardState>, behindMs: number): Promise<ReadonlyArray<number>> {
-    await this.openings.openAll()
-    const kept = new Set<string>()
-    const steps = new Steps("journal.shard-set")
-    for (const { born, end, key, options } of wanted) {
-      if (steps.isDue()) await steps.pause()
-      const held = this.held.get(key) as OpenShard | undefined
-      const isOld = compacts(options.cleanup) && behindMs > (options.tombstoneRetentionMs ?? tombstoneRetentionMs) / 2
-      if (held?.born === born && !(isOld && held.shard.endOffset() < end)) kept.add(key)
-    }
-    await this.removeAll((await this.storedKeys()).filter((key) => !kept.has(key)))
-    const writes = new Writes()
-    for (const { born, key, options } of wanted) {
-      if (steps.isDue()) await steps.pause()
-      const held = this.held.get(key)
-      if (held === undefined || textOfOptions(held.options) !== textOfOptions(options)) await this.put(writes, key, born, options)
-    }
-    await writes.settled().catch((error) => {
-      // The catalog may lack them.
-      for (const { key } of wanted) if (!kept.has(key)) this.held.delete(key)
-      throw error
-    })
-    if (wanted.some(({ tiered }) => tiered !== undefined)) await this.skipTiered(wanted)
-    return wanted.map(({ key }) => (this.held.get(key) as OpenShard).shard.endOffset())
-  }
-
-  /** Whether a copy of these shards would begin by removing a shard of some size. */
-  async hasRecordsOutside(wanted: ReadonlyArray<ShardState>): Promise<boolean> {
-    await this.openings.openAll()
-    const steps = new Steps("journal.shard-set")
-    const outside = new Set<HeldShard>()
-    for (const held of this.held.values()) {
-      if (isOpen(held) && held.shard.sizeBytes() > smallBatchBytes) outside.add(held)
-      if (steps.isDue()) await steps.pause()
-    }
-    for (const { born, key } of outside.size > 0 ? wanted : []) {
-      const held = this.held.get(key)
-      if (held?.born === born) outside.delete(held)
-      if (steps.isDue()) await steps.pause()
-    }
-    return outside.size > 0
-  }
-
-  /**
-   * Moves the ends of the shards past the records that this replica can read from the shared tier. Their offsets are filled with empty
-   * batches, which must never be read in their place. So a shard counts as damaged until those batches are trimmed.
-   */
-  private async skipTiered(wanted: ReadonlyArray<ShardState>): Promise<void> {
-    const behind = wanted.flatMap(({ tiered, ...state }) => {
-      const { shard } = this.held.get(state.key) as OpenShard
-      return tiered !== undefined && shard.endOffset() < tiered.endOffset ? [{ ...state, shard, tiered }] : []
-    })
-    const adopted = await this.run(
-      Effect.filter(behind, ({ shard, tiered }) => shard.canAdopt?.(tiered) ?? Effect.succeed(false), {
-        concurrency: probesAtOnce
-      })
-    )
-    const writes = new Writes()
-    for (const { key, options } of adopted) await this.put(writes, key, neverBorn, options)
-    await writes.settled()
-    for (const { shard, tiered } of adopted)
-      denseBatches([], shard.endOffset(), tiered.endOffset).every((batch) => writes.append(shard, batch))
-    await writes.settled()
-    for (const { shard, tiered } of adopted) writes.add(this.run(shard.trim(tiered.endOffset)))
-    await writes.settled()
-    for (const { born, key, options } of adopted) await this.put(writes, key, born, options)
-    await writes.settled()
   }
 
   async markDamaged(key: string): Promise<void> {
@@ -390,7 +271,7 @@ export class ShardSet {
   }
 
   /** The catalog names a shard before it has records. */
-  private async put(writes: Writes, key: string, born: number, given: ShardOptions): Promise<void> {
+  async put(writes: Writes, key: string, born: number, given: ShardOptions): Promise<void> {
     const options = sharedOptions(given)
     const isNew = !this.held.has(key)
     const shard = await (isNew ? this.create(key, options) : this.open(key, options))
@@ -402,7 +283,7 @@ export class ShardSet {
   }
 
   /** The catalog forgets a shard before its records go. */
-  private async removeAll(keys: ReadonlyArray<string>): Promise<void> {
+  async removeAll(keys: ReadonlyArray<string>): Promise<void> {
     for (const step of this.removalSteps(keys)) {
       const writes = new Writes()
       for (const key of step) this.store?.catalogue(writes, key, undefined)
@@ -434,28 +315,8 @@ export class ShardSet {
   private opening(key: string, options: ShardOptions): Effect.Effect<Shard, StorageError> {
     return Effect.suspend(() => {
       const engine = this.engineOf(key)
-      return engine.open(placeOf(key).id, this.engineOptions(key, options, engine.name === this.storeEngine))
+      return engine.open(placeOf(key).id, this.cleaning.engineOptions(key, options, engine.name === this.storeEngine))
     })
-  }
-
-  /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */
-  private engineOptions(key: string, options: ShardOptions, isInStoreEngine: boolean): ShardOptions {
-    const { cleaning } = this
-    // The options of a compacted shard may follow the reports about that one shard.
-    const isCommon = isInStoreEngine && !compacts(options.cleanup)
-    const known = isCommon ? this.commonOptions.get(options) : undefined
-    if (known !== undefined) return known
-    // Unless a shard is compacted, it is kept in the same way with and without a primary, so a failover need not open it again.
-    const isFollowing = cleaning === "following" || (cleaning === "none" && !compacts(options.cleanup))
-    const effective: ShardOptions = {
-      ...options,
-      ...(cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
-      ...(isFollowing ? this.primary.optionsOf(key, options) : {}),
-      ...(cleaning === "all" || cleaning === "following" ? {} : withoutCompaction),
-      durability: isInStoreEngine ? "os" : "fsync"
-    }
-    if (isCommon) this.commonOptions.set(options, effective)
-    return effective
   }
 
   private engineOf(key: string): ShardEngineService {
@@ -469,7 +330,7 @@ export class ShardSet {
     return engine
   }
 
-  private async storedKeys(): Promise<ReadonlyArray<string>> {
+  async storedKeys(): Promise<ReadonlyArray<string>> {
     const keys: Array<string> = []
     const steps = new Steps("journal.shard-set")
     for (const engine of this.engines) {

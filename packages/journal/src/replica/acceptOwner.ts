@@ -4,13 +4,14 @@
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { decodeCommit, encodeSynced } from "@effectmq/schemas/journal/CompactMessage"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
-import { OwnerMessage, type ReplicaMessage, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
+import { OwnerMessage, type ReplicaMessage, replicaAbilities, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { reportedRoom } from "../core/groupRoom.js"
 import { asStorageError } from "../storageCalls.js"
 import { MessageLink } from "../MessageLink.js"
-import type { Replica, ReplicaWriter } from "./Replica.js"
+import type { Replica } from "./Replica.js"
+import type { ReplicaWriter } from "./ReplicaOptions.js"
 
 export interface ReplicaHost {
   /** undefined unless the metadata name that owner in that epoch, and this node as a replica. They must be no older than this process. */
@@ -27,6 +28,7 @@ type Link = MessageLink<ReplicaMessage, OwnerMessage>
 const repeatCommitMs = 1_000
 
 class RemoteOwner implements ReplicaWriter {
+  readonly reportsCleaning = true
   private isFollowing = false
   private copyBeganMs = 0
   /** What the messages `shards` have brought. */
@@ -43,13 +45,8 @@ class RemoteOwner implements ReplicaWriter {
     readonly epoch: number,
     readonly replica: Replica,
     private readonly link: Link,
-    private readonly canOwn: () => boolean,
-    private readonly hello: Extract<OwnerMessage, { is: "hello" }>
+    private readonly canOwn: () => boolean
   ) {}
-
-  get reportsCleaning(): boolean {
-    return this.hello.knowsCleaned === true
-  }
 
   progressed(): void {
     if (!this.isFollowing) return
@@ -59,13 +56,12 @@ class RemoteOwner implements ReplicaWriter {
     const canOwn = fault === undefined && this.canOwn()
     const report = `${index} ${isWhole} ${canOwn}`
     if (report === this.reported) return
-    const synced = { is: "synced", index, isWhole, canOwn } as const
-    this.link.send(this.hello.readsCompact === true ? encodeSynced(synced) : synced)
+    this.link.send(encodeSynced({ is: "synced", index, isWhole, canOwn }))
     this.reported = report
   }
 
   private reportRoom(): void {
-    const space = this.hello.readsRoom === true ? this.replica.options.logEngine.space : undefined
+    const { space } = this.replica.options.logEngine
     if (space === undefined) return
     const [bytes, isExhausted] = [reportedRoom(space.roomBytes()), space.isExhausted()]
     if (bytes === this.reportedRoom.bytes && isExhausted === this.reportedRoom.isExhausted) return
@@ -133,16 +129,12 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     // It may not hear of that otherwise, and would go on serving what it has.
     if (replica === undefined && host.isPast(hello.groupId, hello.epoch)) return link.send({ is: "superseded" })
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
-    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello)
+    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
     await replica.admit(owner)
     link.send({
       is: "position",
       position: replica.position,
-      knowsCleaned: true,
-      repeatsCommits: true,
-      readsCompact: true,
-      answersPings: true,
-      takesShards: true,
+      ...replicaAbilities,
       ...(replica.sharesTier ? { sharesTier: true } : {})
     })
   }

@@ -210,7 +210,7 @@ export class GroupRuntime {
   }
 
   uptimeMs(): number {
-    return this.time.uptimeMs?.() ?? this.time.nowMs()
+    return this.time.uptimeMs()
   }
 
   /** A new group; undefined where there are too many. */

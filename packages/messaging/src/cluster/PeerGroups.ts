@@ -408,7 +408,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   uptimeMs(): number {
     const { time } = this.parts
-    return time.uptimeMs?.() ?? time.nowMs()
+    return time.uptimeMs()
   }
 
   stop(): void {

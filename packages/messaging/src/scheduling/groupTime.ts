@@ -18,7 +18,7 @@ export const scopedTime = (time: Time): Effect.Effect<Time, never, Scope> =>
     )
     return {
       nowMs: () => time.nowMs(),
-      uptimeMs: () => time.uptimeMs?.() ?? time.nowMs(),
+      uptimeMs: () => time.uptimeMs(),
       afterTick: (task) => time.afterTick(task),
       after: (delayMs, task) => {
         if (timers === undefined) return () => {}

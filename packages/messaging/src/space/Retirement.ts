@@ -159,7 +159,7 @@ export class Retirement {
       return false
     }
     const { time } = this.parts
-    const nowMs = time.uptimeMs?.() ?? time.nowMs()
+    const nowMs = time.uptimeMs()
     const { messagesIn } = space.counters
     if (usage.quiet?.messagesIn !== messagesIn) usage.quiet = { sinceMs: nowMs, messagesIn }
     return nowMs - usage.quiet.sinceMs >= quietMs

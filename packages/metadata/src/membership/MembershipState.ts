@@ -13,7 +13,7 @@
  *   without it for a while.
  * - It holds only as long as the log says so: a node that is taken in again with what it has takes part as before.
  */
-import type { RaftStatus } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
 import type { StoredRaft } from "@effectmq/raft/RaftStore"
 import { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import type { Membership } from "@effectmq/schemas/raft/Membership"

@@ -9,7 +9,8 @@
  * Invariant: it gives up its place only where a later membership that is committed is without it, and no other that is as late has it.
  */
 import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
-import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
+import type { RaftNodeService } from "@effectmq/raft/RaftNode"
+import type { RaftStatus } from "@effectmq/raft/driver/RaftStatus"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Identify } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "effect/rpc/Rpc"

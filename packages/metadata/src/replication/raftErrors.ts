@@ -1,7 +1,7 @@
 /**
  * What Raft cannot do, in the words of the metadata.
  */
-import type { RaftUnavailable } from "@effectmq/raft/RaftNode"
+import type { RaftUnavailable } from "@effectmq/raft/RaftUnavailable"
 import { InvalidMembership, MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 
 const reasonOf = {

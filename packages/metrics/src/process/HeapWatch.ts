@@ -26,9 +26,9 @@ export interface HeapWatchService {
   /** Calls back when the heap becomes nearly full. Returns how to stop that. */
   onNearlyFull(listener: (use: HeapUse) => void): () => void
   /** Drops the unused entries of the caches when that is due. `Alarms.layer` calls it every few seconds. */
-  expireCaches?(): void
+  expireCaches(): void
   /** Empties the caches and has the garbage collected soon. Returns the bytes that the caches held. */
-  relieve?(): number
+  relieve(): number
 }
 
 /** From this share on, V8 ends a process whose collections take most of its time. */
@@ -55,6 +55,8 @@ export const make = (relieve: () => number = () => 0) => {
   let full: HeapUse | undefined
   return {
     nearlyFull: () => full,
+    relieve,
+    expireCaches: () => {},
     onNearlyFull: (listener: (use: HeapUse) => void) => {
       listeners.add(listener)
       return () => void listeners.delete(listener)
@@ -127,7 +129,6 @@ const watchProcess = (): HeapWatchService => {
       processMemory.refusesState
         ? { liveBytes: processMemory.usedBytes, limitBytes: processMemory.limitBytes, isBudget: true }
         : watch.nearlyFull(),
-    relieve,
     expireCaches: () => {
       if (performance.now() - expiredAtMs < cachePeriodMs) return
       expiredAtMs = performance.now()

@@ -82,7 +82,7 @@ const eventLoopDelay = (options: ProcessMetersOptions) =>
     meters.gauge(name, help, () => (lastWindow ?? delay.window).p50, { statistic: "p50" })
     meters.gauge(name, help, () => (lastWindow ?? delay.window).p99, { statistic: "p99" })
     meters.gauge(name, help, () => (lastWindow ?? delay.window).max, { statistic: "max" })
-    meters.gauges?.(
+    meters.gauges(
       "effectmq_job_step_seconds",
       "Longest step and total time over the last window, for the ten jobs with the longest steps.",
       () => jobTimesByMeters.get(meters)?.values() ?? []

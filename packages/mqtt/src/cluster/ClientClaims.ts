@@ -65,7 +65,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     const { nodes: groups, time } = parts
 
     const own = groupIdOf(groups.transport)
-    const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
+    const uptimeMs = () => time.uptimeMs()
     // A group that does not answer affects every client that connects, so a line stands for all since the previous one.
     const lines = new ClientLines(uptimeMs)
     const warnOfSilence = (message: string, group: number, clientId: string): void => {

@@ -194,7 +194,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
   get unreadBytes(): number {
     const { connection } = this
     const socket = connection.carrier.systemSocket?.(connection)
-    const systemBytes = socket === undefined ? 0 : (processMemory.sockets?.inputBytesOf?.(socket) ?? 0)
+    const systemBytes = socket === undefined ? 0 : (processMemory.sockets?.inputBytesOf(socket) ?? 0)
     return systemBytes + (connection.carrier.unreadBytes?.(connection) ?? 0)
   }
 

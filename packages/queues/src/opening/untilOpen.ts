@@ -12,7 +12,7 @@ const retryMs = 1000
 const failure = "a queue cannot be opened; retrying"
 
 /** A store that is down fails all its queues alike, so one line of the log stands for all tries with the same error. */
-export const makeFailureLines = (time: Time): ClientLines => new ClientLines(() => time.uptimeMs?.() ?? time.nowMs())
+export const makeFailureLines = (time: Time): ClientLines => new ClientLines(() => time.uptimeMs())
 
 interface Attempt {
   readonly tenant: string

@@ -1,7 +1,8 @@
 /**
  * The messages that a lane appends together, and the publishers that wait for the outcome.
  */
-import type { PackedIds, SourcedAppend } from "@effectmq/eventsource/deduplication/DestinationSources"
+import type { PackedIds } from "@effectmq/eventsource/deduplication/SourceIdSet"
+import type { SourcedAppend } from "@effectmq/eventsource/deduplication/DestinationSources"
 import type { Entry } from "../delivery/Entry.js"
 import type { Publisher } from "../Queue.js"
 

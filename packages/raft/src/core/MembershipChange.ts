@@ -5,8 +5,14 @@
  * Invariant: lists are sorted, `members` are exactly those that the lists name.
  */
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
-import type { MembershipChange } from "../RaftNode.js"
 import { isVoter } from "./Quorum.js"
+
+/** One step of who takes part. `promote`: a learner that has caught up gets a vote. */
+export type MembershipChange =
+  | { readonly _tag: "AddLearner"; readonly member: Member }
+  | { readonly _tag: "Promote"; readonly nodeId: number }
+  | { readonly _tag: "Remove"; readonly nodeId: number }
+  | { readonly _tag: "SetAddress"; readonly member: Member }
 
 /** More voters make every commit slower and nothing safer. */
 export const votersMax = 9

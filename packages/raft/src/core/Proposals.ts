@@ -7,7 +7,7 @@
  *   a change of an earlier term could come back beside this one, with majorities that share nobody (Ongaro on raft-dev, 2015).
  */
 import type { Entry } from "@effectmq/schemas/raft/Entry"
-import type { MembershipChange } from "../RaftNode.js"
+import type { MembershipChange } from "./MembershipChange.js"
 import { entryBytes } from "./Log.js"
 import { planChange } from "./MembershipChange.js"
 import { isJoint } from "./Quorum.js"

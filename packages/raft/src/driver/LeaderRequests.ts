@@ -6,7 +6,7 @@
 import type { RaftMachine } from "../core/RaftMachine.js"
 import { isJoint } from "../core/Quorum.js"
 import type { Refusal } from "../core/Ready.js"
-import type { MembershipChange } from "../RaftNode.js"
+import type { MembershipChange } from "../core/MembershipChange.js"
 import { RaftUnavailable } from "../RaftUnavailable.js"
 
 type Answer = (error: RaftUnavailable | undefined) => void

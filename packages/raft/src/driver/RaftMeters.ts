@@ -2,7 +2,7 @@
  * The figures of a Raft member, read when they are asked for.
  */
 import type { MetersService } from "@effectmq/metrics/Meters"
-import type { RaftStatus } from "../RaftNode.js"
+import type { RaftStatus } from "./RaftStatus.js"
 
 /** Counted by the driver in plain numbers. */
 export const meters = (service: MetersService) => ({

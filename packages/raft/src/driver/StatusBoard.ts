@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { RaftMachine } from "../core/RaftMachine.js"
-import type { RaftStatus } from "../RaftNode.js"
+import type { RaftStatus } from "./RaftStatus.js"
 
 export class StatusBoard {
   /** What was told last. */

@@ -6,7 +6,7 @@ import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { defaultLimits, type MachineOptions } from "../../src/core/MachineOptions.js"
 import { emptyMembership } from "../../src/core/Quorum.js"
-import type { MembershipChange } from "../../src/RaftNode.js"
+import type { MembershipChange } from "../../src/core/MembershipChange.js"
 import { beginWith, emptyDisk, MachineCluster, type MachineNode } from "./MachineCluster.js"
 import { renderMessage, renderStatus } from "./Render.js"
 

@@ -32,7 +32,7 @@ export const rocketMqAdmin = (broker: Broker) =>
       () => broker.consumers.homes().reduce((sum, { held }) => sum + held.delayed.count, 0)
     )
     const help = "Consumer lag in messages, by tenant and consumer group, for the RocketMQ groups with the highest lag"
-    meters.gauges?.("effectmq_rocketmq_group_lag", help, () => lags.slice(0, laggingMax))
+    meters.gauges("effectmq_rocketmq_group_lag", help, () => lags.slice(0, laggingMax))
     const measure = Effect.map(localViews(broker), (views) => {
       lags = views
         .filter(({ queues }) => queues.every(({ lag }) => lag !== null))

@@ -120,12 +120,12 @@ export class LogLife {
 
   /** See `PartitionHistory`. */
   openings(): ReadonlyArray<Opening> {
-    return this.history?.openings?.() ?? []
+    return this.history?.openings() ?? []
   }
 
   /** See `PartitionHistory`. */
   recordOpenings(): Effect.Effect<void> {
-    return this.history?.recordOpenings?.() ?? Effect.void
+    return this.history?.recordOpenings() ?? Effect.void
   }
 
   /** Must succeed before an offset up to `until` is sent or stored. */
@@ -163,7 +163,7 @@ export class LogLife {
     if (known !== undefined) return Effect.succeed(known)
     // With the id of its opening, the fork is the same in each copy of this log that finds the divergence.
     const id = this.openings().find((opening) => opening.offset === offset)?.id
-    return Effect.mapError(this.history?.forkPrivately?.(offset, within, id) ?? Effect.succeed(undefined), outageOf)
+    return Effect.mapError(this.history?.forkPrivately(offset, within, id) ?? Effect.succeed(undefined), outageOf)
   }
 
   /** Moves the anchor to the end of the log. It also follows a batch that compaction has rewritten. */

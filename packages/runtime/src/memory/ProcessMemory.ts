@@ -35,7 +35,7 @@ export interface SocketLimits {
   readonly limitsAlways: boolean
   limitBuffers(socket: object): void
   /** The input that waits in the system's buffer. */
-  inputBytesOf?(socket: object): number
+  inputBytesOf(socket: object): number
   /** Makes the coming close reset the connection. The system would otherwise keep the unsent output for minutes. */
   discardOutput(socket: object): void
 }

@@ -46,9 +46,9 @@ export interface KeyringService {
   rewritten(name: string): number
   noteRewritten(name: string, generation: number): Effect.Effect<void, StorageError>
   /** It found no key, and has created its first. */
-  readonly isNew?: boolean
+  readonly isNew: boolean
   /** Removes the key of a new keyring that has encrypted nothing, so that the next start may have another master key. It is of no use afterwards. */
-  readonly discardUnused?: Effect.Effect<void, StorageError>
+  readonly discardUnused: Effect.Effect<void, StorageError>
   /** The wrapped keys, with paths below the data directory. */
   files(): ReadonlyArray<BackupFile>
 }

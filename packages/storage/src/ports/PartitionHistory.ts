@@ -16,9 +16,9 @@ export interface PartitionHistory {
   /** Records a fork at `openedAt`. It is for a caller who has found a position that the log has never reached. */
   fork(): Effect.Effect<void, StorageError>
   /** Records a private fork, with a random id unless an unused one is given. `within` is as in `Fork`. */
-  forkPrivately?(offset: number, within: number, id: number | undefined): Effect.Effect<Fork, StorageError>
+  forkPrivately(offset: number, within: number, id: number | undefined): Effect.Effect<Fork, StorageError>
   /** The latest openings, without a gap. Each one is durable before anything is appended. */
-  openings?(): ReadonlyArray<Opening>
+  openings(): ReadonlyArray<Opening>
   /** Begins that list with the present opening, unless it exists. It is durable once `expose` has succeeded. */
-  recordOpenings?(): Effect.Effect<void>
+  recordOpenings(): Effect.Effect<void>
 }

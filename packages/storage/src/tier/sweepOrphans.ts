@@ -7,7 +7,7 @@
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ObjectStoreService } from "../ObjectStore.js"
-import { writerOf } from "./TierWriters.js"
+import { writerOf } from "./writerMarks.js"
 import { objectKey, segmentFolder } from "../objects/ObjectNames.js"
 import type { TierJournal } from "./TierJournal.js"
 

@@ -218,7 +218,7 @@ export const layer = (
         machineBytes: limitBytes,
         hasBudget,
         fullHeap: () => heap.nearlyFull(),
-        relieveMemory: () => heap.relieve?.() ?? 0,
+        relieveMemory: () => heap.relieve(),
         eventLoopDelaySeconds: () => meters.value("effectmq_event_loop_delay_seconds", { statistic: "p99" }),
         longestJobStep: () => longestJobStep(meters),
         walSyncs: () => meters.summary("effectmq_wal_sync_seconds") ?? noSyncs

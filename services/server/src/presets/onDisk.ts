@@ -34,8 +34,7 @@ export const onDisk = (
     const file = live.map((now) => ({
       directory: join(directory, "shards"),
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
-      segmentBytes: now["storage.segmentBytes"],
-      carriesTails: true
+      segmentBytes: now["storage.segmentBytes"]
     }))
     return Layer.merge(
       ShardEngines.layer({ memory: live.map(memoryOptions), file }),

@@ -85,11 +85,7 @@ export const base = (settings: Partial<Settings>) =>
     Layer.unwrap(Effect.map(Effect.fromResult(resolveGiven(settings)), ServerSettings.layer))
   )
 
-export const memoryOptions = (settings: Settings) => ({
-  bytesMax: settings["storage.memory.bytesMax"],
-  countsOverhead: true,
-  hasFairShares: true
-})
+export const memoryOptions = (settings: Settings) => ({ bytesMax: settings["storage.memory.bytesMax"] })
 
 /** Messages, sessions, queues and metadata in memory. */
 export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServices, ConfigError | StorageError> =>

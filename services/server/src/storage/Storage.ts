@@ -108,8 +108,7 @@ const file = (live: Live<Settings>, { isReplicated, segmentsCheckedAtStartMax }:
       scrubBytesPerSecond: now["storage.scrub.bytesPerSecond"],
       scrubIntervalMs: now["storage.scrub.intervalSeconds"] * 1000,
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
-      segmentBytes: now["storage.segmentBytes"],
-      carriesTails: true
+      segmentBytes: now["storage.segmentBytes"]
     }))
   ).pipe(Layer.provide(Machine.disk))
 
@@ -159,11 +158,7 @@ export const layer = (
   Layer.unwrap(
     Effect.map(ExtraEngines, (extra) =>
       ShardEngines.layer({
-        memory: live.map((now) => ({
-          bytesMax: now["storage.memory.bytesMax"],
-          countsOverhead: true,
-          hasFairShares: true
-        })),
+        memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
         others: [
           withSharedTier(Encryption.engine(live.current, fileWithTier(live, options)), live),
           ...others(live, shared, options),

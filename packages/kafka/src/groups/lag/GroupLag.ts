@@ -66,7 +66,7 @@ export const tellLag = (
 ) => {
   let told: ReadonlyArray<Lag> = []
   let lastSums: string | undefined
-  meters.gauges?.(
+  meters.gauges(
     "effectmq_kafka_group_lag",
     "Consumer lag in records, by tenant, consumer group and topic, for the groups with the highest lag",
     () => told

@@ -2,7 +2,7 @@
  * Answers the questions in `siteQuestions`, which a mirror sends to its EffectMQ source. An answer includes only the topics and subjects
  * that the asking client may read.
  */
-import { mirroredSourcesOf } from "@effectmq/eventsource/deduplication/DeduplicatingShard"
+import { mirroredSourcesOf } from "@effectmq/eventsource/deduplication/streamSources"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, copiedHistoryOf } from "@effectmq/metadata/core/image/MirroredTopics"

@@ -34,7 +34,7 @@ const lateMs = 1000
 /** This many topics are remembered beyond the number that the tenant has stored. Publishes to further ones are applied as they arrive. */
 const defaultTopicsMax = 200_000
 
-export const uptimeMsOf = (time: Time): number => time.uptimeMs?.() ?? time.nowMs()
+export const uptimeMsOf = (time: Time): number => time.uptimeMs()
 
 export class WriteOrder {
   private lastByTopic: Map<string, LastWrite> | undefined

@@ -161,7 +161,7 @@ export class HandshakeLine {
     if (nowMs < this.nextInspectionMs) return
     this.nextInspectionMs = nowMs + this.parked.size / inspectedPerMs
     for (const [socket, arrival] of this.parked) {
-      const unreadBytes = socket.destroyed ? 0 : (processMemory.sockets?.inputBytesOf?.(socket) ?? 0)
+      const unreadBytes = socket.destroyed ? 0 : (processMemory.sockets?.inputBytesOf(socket) ?? 0)
       if (unreadBytes > helloBytesMax) arrival.gate.refuse(arrival, "handshakes-limit", longHello)
     }
   }

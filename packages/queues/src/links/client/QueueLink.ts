@@ -133,7 +133,7 @@ export class QueueLink implements SessionOwner {
 
   nowMs(): number {
     const { time } = this.ports.turns
-    return time.uptimeMs?.() ?? time.nowMs()
+    return time.uptimeMs()
   }
 
   want(queue: LinkedQueue): void {

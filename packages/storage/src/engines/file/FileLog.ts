@@ -18,7 +18,8 @@ import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../../shards/guard.js"
 import { CarriedTails } from "./checkpoints/CarriedTails.js"
-import { type Cut, saveCatalog } from "./checkpoints/Catalog.js"
+import type { Cut } from "./checkpoints/Catalog.js"
+import { CatalogSaver } from "./checkpoints/CatalogSaver.js"
 import { chooseCarried } from "./checkpoints/chooseCarried.js"
 import { CleaningCandidates } from "./cleaning/CleaningCandidates.js"
 import { cleanShard } from "./cleaning/cleanShard.js"
@@ -41,14 +42,11 @@ import { storeReferenced } from "./checkpoints/storeReferenced.js"
 import type { WalFiles } from "./wal/WalFiles.js"
 import { type FrameFields, frameKind, frameSizeBytes } from "./wal/WalFrame.js"
 import type { WalOwner } from "./wal/WalOwner.js"
-import { withCatalog } from "./checkpoints/withCatalog.js"
 import { WriteAheadLog } from "./wal/WriteAheadLog.js"
 import { WriteBehind } from "./checkpoints/WriteBehind.js"
 
 const noBytes = new Uint8Array(0)
 const referenceTicksMax = 5
-/** A catalog of more shards takes so long to write that discarded segments wait for a tick, and for one more with each multiple of this. */
-const shardsPerSaveTick = 10_000
 const smallBatchBytesMax = 32 * 1024
 
 export class FileLog implements ShardHost, WalOwner<LogEntry> {
@@ -79,17 +77,13 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly audit: SegmentAudit = new SegmentAudit(this)
   readonly carried = new CarriedTails(this)
   readonly #discarded = new DiscardedSegments(this)
+  readonly #catalog: CatalogSaver
   #checkpoint: Promise<void> | undefined
   #checkpointAgain = false
   #flushesAll = false
   #flushing: Promise<unknown> = Promise.resolve()
-  #saving: Promise<unknown> = Promise.resolve()
   #cleaning: Promise<unknown> = Promise.resolve()
   #ticks = 0
-  #saveWanted = false
-  #isRecovered = false
-  /** The offsets behind a cut are not given again until the catalog on disk has it. */
-  #areCutsSaved = true
   #retryCheckpoint = false
   /** Once it is false, it stays false. So a true result also says that no earlier step was skipped. */
   readonly #goOn = () => this.wal.error === undefined || this.wal.error.reason === "full"
@@ -111,6 +105,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large, (all) => this.#storeJournals(all))
     this.#writer = newWriter()
     this.#compactionWriter = newWriter()
+    this.#catalog = new CatalogSaver(this, {
+      discarded: this.#discarded,
+      writers: [this.#writer, this.#compactionWriter],
+      goOn: this.#goOn,
+      durably: (run) => this.#durably(run)
+    })
     this.wal = new WriteAheadLog<LogEntry>(disk, files, options, this)
     this.writeBehind = new WriteBehind(this.#writer, { ...options, now: hooks.now }, this.#goOn, () => this.wal.isWaiting)
     const compactionOptions = { ...options, segmentBytes: options.compactSegmentBytes, now: hooks.now }
@@ -119,26 +119,20 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.frames = new FrameChoice({
       large: this.large,
       largeBatchBytes: options.largeBatchBytes,
-      segmentBytes: (shard) => this.writeBehind.segmentBytes(shard),
-      saveCatalog: () => this.#saveSoon()
+      segmentBytes: (shard) => this.writeBehind.segmentBytes(shard)
     })
   }
 
   /** From now on: a sync that waits, and a segment that grows, follow as well. */
-  configure(options: Pick<FileLogOptions, "syncIntervalMs" | "segmentBytes" | "carriesTails">): void {
-    this.carried.allow(options.carriesTails)
+  configure(options: Pick<FileLogOptions, "syncIntervalMs" | "segmentBytes">): void {
     this.wal.syncIntervalMs = options.syncIntervalMs
     this.writeBehind.options.segmentBytes = options.segmentBytes
   }
 
   /** The log has been replayed, with these new cuts. From now on catalogs are saved. */
-  async recovered(cuts: ReadonlyArray<Cut>): Promise<void> {
-    this.#isRecovered = true
-    if (cuts.length > 0) {
-      this.cuts = [...this.cuts, ...cuts]
-      this.#areCutsSaved = false
-      await this.#save().catch((error) => (isNoSpace(error) ? this.wal.suspend(error) : Promise.reject(error)))
-    } else if (this.#saveWanted) this.#saveSoon()
+  recovered(cuts: ReadonlyArray<Cut>): Promise<void> {
+    if (cuts.length > 0) this.cuts = [...this.cuts, ...cuts]
+    return this.#catalog.begin({ hasNewCuts: cuts.length > 0 })
   }
 
   refusal(batchBytes = 0): StorageError | undefined {
@@ -313,10 +307,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       const [begun, flushesAll] = [this.files.current?.sequence ?? this.wal.cutSequence, this.#flushesAll]
       this.#flushesAll = false
       const done = await this.#durably(async () => {
-        await this.#exclusively(() => this.#storeTails(flushesAll || !this.carried.isEnabled))
+        await this.#exclusively(() => this.#storeTails(flushesAll))
         if (!this.#goOn()) return
         this.walSequence = Math.max(this.walSequence, Math.min(begun, this.wal.cutSequence))
-        await this.#save()
+        await this.#catalog.save()
         // A log that was fenced or closed meanwhile may have saved no catalog.
         if (this.#goOn()) await this.wal.release(this.walSequence)
       })
@@ -358,52 +352,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       this.tables.drop(segment)
       this.#discarded.add(segment)
     }
-    if (segments.length === 0 || this.#saveWanted) return
-    if (this.#ticksPerSave === 0) this.#saveSoon()
-    else this.#saveWanted = true
-  }
-
-  /** If the disk is short of space, nothing waits. */
-  get #ticksPerSave(): number {
-    const ticks = Math.floor(this.shardsByNumber.size / shardsPerSaveTick)
-    return ticks === 0 || this.wal.error !== undefined || this.reserve?.isLow() === true ? 0 : ticks
-  }
-
-  #saveSoon(): void {
-    this.#saveWanted = true
-    setImmediate(() => {
-      if (this.#saveWanted && this.#isRecovered && this.#goOn()) void this.#durably(() => this.#save())
-    })
-  }
-
-  /** Swaps in a catalog of what is now, then removes the files that it does not name. One at a time. The last one may use the ballast. */
-  #save(isLast = false): Promise<void> {
-    const result = this.#saving.then(async () => {
-      if (!this.#goOn()) return
-      this.#saveWanted = false
-      const garbage = this.#discarded.take()
-      await withCatalog(this, async (catalog) => {
-        const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
-        try {
-          const disk = ((isFreeing || isLast) && this.reserve?.ballast.drawingDisk()) || this.disk
-          await saveCatalog(disk, this.options.directory, catalog, async () => {
-            await this.#writer.syncDirectory()
-            await this.#compactionWriter.syncDirectory()
-          })
-        } catch (error) {
-          this.#discarded.putBack(garbage)
-          this.#saveWanted = true
-          throw error
-        }
-        this.frames.savedFormat = catalog.format
-        this.#areCutsSaved = true
-        this.discard(this.large.release(catalog))
-      })
-      await this.#discarded.removeAll(garbage)
-      if (garbage.length > 0) void this.reserve?.refresh()
-    })
-    this.#saving = result.catch(() => undefined)
-    return result
+    if (segments.length > 0) this.#catalog.want()
   }
 
   removeFiles(segment: Segment): Promise<void> {
@@ -412,7 +361,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** Lets a log that was full take entries again, if it gets a file. */
   async resume(): Promise<void> {
-    if (this.#areCutsSaved) await this.wal.resume()
+    if (this.#catalog.areCutsSaved) await this.wal.resume()
   }
 
   /** To be called every second or so: tries again what found no space. */
@@ -421,10 +370,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.wal.error !== undefined && this.wal.error.reason !== "full") return
     const { removedPath } = this.files
     if (removedPath !== undefined) this.wal.fence(new Error(`${removedPath} has been removed`))
-    if (this.carried.tick() || this.#retryCheckpoint) await this.checkpoint()
-    if (this.#saveWanted && this.#ticks % Math.max(1, this.#ticksPerSave) === 0) await this.#durably(() => this.#save())
+    if (this.carried.isMostlyObsolete || this.#retryCheckpoint) await this.checkpoint()
+    if (this.#catalog.isDueAt(this.#ticks)) await this.#durably(() => this.#catalog.save())
     await this.resume()
-    if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
+    if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#catalog.save()))
   }
 
   /** Retention and compaction, by default of all shards; `all` also of what would not be worth it yet. Rejects with the first damage found. */
@@ -450,7 +399,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
         else if (!(await this.#durably(() => Promise.reject(error)))) failure ??= error
       }
     }
-    if (this.#saveWanted && this.#goOn() && (which === "all" || this.#ticksPerSave === 0)) await this.#durably(() => this.#save())
+    if (this.#catalog.isWanted && this.#goOn() && (which === "all" || this.#catalog.ticksPerSave === 0))
+      await this.#durably(() => this.#catalog.save())
     if (failure !== undefined) throw failure
   }
 
@@ -477,7 +427,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** Called during the flush of another shard, which already holds the turn to flush. */
   async #storeJournals(journals: ReadonlyArray<FileShard>): Promise<void> {
     for (const journal of journals) await this.writeBehind.flush(journal)
-    await this.#save()
+    await this.#catalog.save()
     if (!this.#goOn()) throw this.wal.error
   }
 
@@ -485,12 +435,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async close(): Promise<void> {
     await this.wal.drain()
     // A full log has acknowledged trims and removals that only a catalog can store.
-    if (this.#isRecovered && this.wal.error?.reason === "full") await this.#durably(() => this.#save(true))
+    if (this.#catalog.hasBegun && this.wal.error?.reason === "full") await this.#durably(() => this.#catalog.save(true))
     await this.wal.close()
     await this.#cleaning
     await this.#checkpoint
     await this.#flushing
-    await this.#saving
+    await this.#catalog.idle
     await this.readAhead.close()
     this.large.close()
     await this.handles.close()

@@ -46,8 +46,6 @@ export interface FileLogOptions {
   readonly compactSegmentBytes: number
   /** How long compaction keeps the record that removes a key; 5 minutes. */
   readonly tombstoneRetentionMs: number
-  /** Whether checkpoints may carry short tails in a shared file, which releases before 0.7.1 refuse; false. */
-  readonly carriesTails: boolean
   /** A checkpoint that finds more short tails than this carries them in one shared file, instead of syncing a segment for each; 1,024. */
   readonly shortTailsMax: number
   /** Open files of segments, and tables of segments in memory, kept for the next use; 128 each. */
@@ -68,7 +66,6 @@ export const fileLogDefaults: Omit<FileLogOptions, "directory" | "witnessPath"> 
   segmentBytes: 128 * 1024 * 1024,
   compactSegmentBytes: 32 * 1024 * 1024,
   tombstoneRetentionMs: 5 * 60 * 1000,
-  carriesTails: false,
   get shortTailsMax() {
     return thresholds.shortTails
   },

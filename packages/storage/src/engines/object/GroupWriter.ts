@@ -9,10 +9,9 @@
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
-import type { AppendCallback } from "../../Shard.js"
 import { encodeLogObject, type GatheredPart, type LogPart, readLogHead } from "./LogObject.js"
 import { logFolder, logObject } from "../../objects/ObjectNames.js"
-import type { ObjectShard } from "./ObjectShard.js"
+import type { Entry, ObjectShard } from "./ObjectShard.js"
 import { hasReason, type StoreCalls } from "../../objectStores/StoreCalls.js"
 
 export interface GroupOptions {
@@ -24,16 +23,6 @@ export interface GroupOptions {
   readonly putsMax: number
   /** How long the writer waits before it repeats a put that the store did not take; twice as long each time, up to 10 s; 250 ms. */
   readonly retryMs: number
-}
-
-/** A batch on its way, or a new beginning of a shard where `batch` is undefined. */
-export interface Entry {
-  readonly shard: ObjectShard
-  readonly batch: Uint8Array | undefined
-  readonly baseOffset: number
-  readonly endOffset: number
-  readonly maxTimestampMs: number
-  readonly done: AppendCallback
 }
 
 /** An object that is stored, or on its way. */

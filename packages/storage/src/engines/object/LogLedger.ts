@@ -39,8 +39,6 @@ export interface ObjectUse {
 const checkpointBytesPerMs = 256
 
 export class LogLedger {
-  /** Set once a merge is recorded in no manifest. From then on, the checkpoints have a form that releases before 0.7.1 refuse. */
-  hasSharedRuns = false
   private readonly usesByObject = new Map<string, ObjectUse>()
   /** Objects that have passed step 1. */
   private unused: Array<string> = []
@@ -112,7 +110,7 @@ export class LogLedger {
       if (claims === undefined) return
       const next = this.position.committedEnd
       const unusedCount = this.unused.length
-      const bytes = encodeCheckpoint(next, claims, this.hasSharedRuns)
+      const bytes = encodeCheckpoint(next, claims)
       this.condition = { version: await this.put(bytes) }
       this.stored = { next, sizeBytes: bytes.length, atMs: this.now() }
       this.deletable = this.deletable.concat(this.unused.splice(0, unusedCount))

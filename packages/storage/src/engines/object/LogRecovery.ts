@@ -7,8 +7,7 @@
  * - An owner removes only objects before its checkpoint, and stores that first. A seal that came to lie in such a gap ends nothing: the
  *   checkpoint, read again after the seal was put, is past it.
  * - An owner also deletes objects whose runs it has merged into shared objects, and only its checkpoint records that. So the checkpoint that
- *   counts is one that is still stored after the seal. Releases before 0.7.1 could use an older one, so such a checkpoint has form 2, which
- *   they refuse.
+ *   counts is one that is still stored after the seal.
  */
 import type { ObjectVersion } from "../../ObjectStore.js"
 import { decodeWhole, encodeChecked } from "../../disk/CheckedJson.js"
@@ -39,22 +38,19 @@ interface Checkpoint {
 /** Most objects that are looked at together. */
 const windowCountMax = 32
 
-const sharedForm = 2
+/** Form 1 has the same fields, but records no merge into shared objects. Both forms are read. */
+const checkpointForm = 2
 
-export const encodeCheckpoint = (
-  next: number,
-  states: Iterable<readonly [number, ClaimState]>,
-  hasSharedRuns: boolean
-): Buffer => {
+export const encodeCheckpoint = (next: number, states: Iterable<readonly [number, ClaimState]>): Buffer => {
   const claims = [...states].map(([claim, { startOffset, runs }]) => [claim, startOffset, runs.map(rowOf)] as const)
-  return encodeChecked("checkpoint", { next, claims } satisfies Checkpoint, hasSharedRuns ? sharedForm : 1)
+  return encodeChecked("checkpoint", { next, claims } satisfies Checkpoint, checkpointForm)
 }
 
 const readCheckpoint = async (calls: StoreCalls, log: string): Promise<Checkpoint & { readonly version?: ObjectVersion }> => {
   const key = checkpointKey(log)
   try {
     const { bytes, version } = await calls.run(calls.store.get(key))
-    return { ...decodeWhole<Checkpoint>("checkpoint", key, bytes, sharedForm), version }
+    return { ...decodeWhole<Checkpoint>("checkpoint", key, bytes, checkpointForm), version }
   } catch (error) {
     if (hasReason(error, "absent")) return { next: 0, claims: [] }
     throw error

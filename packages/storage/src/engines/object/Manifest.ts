@@ -31,9 +31,9 @@ export interface Manifest {
   readonly cleanEnd: number
   /** Absent: no batch is encrypted. Else each has a key of this generation or a newer one; 0 if some may be plain. */
   readonly keyGeneration?: number | undefined
-  /** The content of the shard's `SnapshotSlot` in base64. Version 0.6.0 passes it on unchanged. */
+  /** The content of the shard's `SnapshotSlot` in base64. */
   readonly snapshot?: string | undefined
-  /** The content of the shard's `ForkSlot`. Earlier releases pass it on unchanged. */
+  /** The content of the shard's `ForkSlot`. */
   readonly history?: PartitionForks | undefined
   readonly runs: ReadonlyArray<Run>
 }

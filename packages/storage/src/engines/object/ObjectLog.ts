@@ -1,34 +1,33 @@
 /**
- * The object engine's heart: the shards that this node owns, and the log in which what they append gathers.
+ * The log in which the appends of this node's shards gather, and the manifests that refer to it. `ShardOwnership` takes and removes shards.
  *
  * Invariants
  * - A shard is owned by the log that its manifest names. Whoever takes it over ends that log first, then replaces the manifest.
  * - An owner whose log was ended, because another node took some shard of his, goes on in a new log with all that are still his.
  * - An object is removed only after what is stored says that nobody needs it.
  */
-import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import { keyProblem, type ObjectVersion } from "../../ObjectStore.js"
-import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
+import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../../shards/guard.js"
 import { Backlog } from "./merges/Backlog.js"
 import { BlockReader } from "../../objects/BlockReader.js"
 import type { DiskCache } from "../../objects/DiskCache.js"
-import { type Entry, type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
+import { type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
 import { LogLedger } from "./LogLedger.js"
 import { EndedLogs, putSeal } from "./LogRecovery.js"
-import { firstManifest, inheritedManifest, type Manifest, readManifest, withKeyGeneration, writeManifest } from "./Manifest.js"
+import type { Manifest } from "./Manifest.js"
 import type { ObjectLogOptions, Sharing } from "./ObjectLogOptions.js"
-import { isOfLog, logObject, manifestKey, objectKey } from "../../objects/ObjectNames.js"
-import { ObjectShard, type RunChange, type ShardHost } from "./ObjectShard.js"
+import { isOfLog, logObject, objectKey } from "../../objects/ObjectNames.js"
+import type { Entry, ObjectShard, RunChange, ShardHost } from "./ObjectShard.js"
 import { type RenewalHost, Renewals } from "./Renewals.js"
 import { reopenWaitMs } from "./reopenWait.js"
 import type { Run } from "../../objects/Run.js"
 import { ShardReader } from "../../objects/ShardReader.js"
-import { closedError, hasReason, isDamage, type StoreCalls } from "../../objectStores/StoreCalls.js"
-import { deleteShard, storeManifest } from "./StoredShards.js"
+import { closedError, type StoreCalls } from "../../objectStores/StoreCalls.js"
+import { type OwnershipHost, ShardOwnership } from "./ShardOwnership.js"
+import { storeManifest } from "./StoredShards.js"
 
 export interface ObjectLogHooks {
   readonly sharing: Sharing | undefined
@@ -48,9 +47,8 @@ export interface Replacement extends RunChange {
 
 /** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
 const idleMsMax = 7 * 24 * 60 * 60 * 1000
-const settleMsMax = 5000
 
-export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
+export class ObjectLog implements ShardHost, GroupHost, OwnershipHost, RenewalHost {
   readonly shardsByName = new Map<string, ObjectShard>()
   readonly blocks: BlockReader
   /** Belongs to the current log. */
@@ -64,17 +62,13 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
   /** Since when objects of earlier logs may be unused. Only a sweep can tell, because other nodes may need them. */
   sweepWantedAtMs: number | undefined
   readonly endedLogs: EndedLogs
+  readonly ownership: ShardOwnership
   private readonly reader: ShardReader
-  private readonly opening = new Map<string, Promise<ObjectShard>>()
-  /** The shards in `opening` that were released after their last open. */
-  private readonly releasedEarly = new Set<string>()
-  /** Shards that were removed here, but whose manifests may still be stored. */
-  private readonly removing = new Map<string, ObjectShard>()
   private writer: GroupWriter
   private readonly renewals: Renewals = new Renewals(this, (entry) => this.writer.push(entry))
   private lastObjectNumber = 0
   private lastClaim = 0
-  private isClosed = false
+  isClosed = false
   private trouble: StorageError | undefined
   private reopenMs = 0
   private openedAtMs = 0
@@ -91,6 +85,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     this.blocks = new BlockReader(calls, () => options().cacheBytes, disk)
     this.reader = new ShardReader(this.blocks, () => options().readAheadBytes)
     this.endedLogs = new EndedLogs(calls, hooks.now)
+    this.ownership = new ShardOwnership(this, hooks.sharing)
     this.writer = this.newWriter()
   }
 
@@ -109,11 +104,6 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
 
   get isBusy(): boolean {
     return this.writer.isBusy
-  }
-
-  mayShare(): boolean {
-    const { sharing } = this.hooks
-    return sharing === undefined || sharing.knowsSharedObjects?.() === true
   }
 
   /** Whether the shard's runs may be replaced now. Objects of a log that its manifest does not name could be swept by other nodes. */
@@ -249,88 +239,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     return this.reader.offsetForTimestamp(shard, timestampMs, shard.committedOffset())
   }
 
-  // --- shards
-
-  async open(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
-    const name = shardIdToString(id)
-    if (this.isClosed) throw closedError()
-    if (shardIdFromString(name) === undefined || keyProblem(manifestKey(id)) !== undefined)
-      throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
-    if (this.removing.has(name)) await this.remove(id)
-    const known = this.shardsByName.get(name)
-    if (known?.isReleased === true) {
-      const { releaseCount } = known
-      // Storing its manifest shows whether another node has had it.
-      await this.store(known, () => known.nextManifest())
-      // The next user rebuilds its state from the committed batches, so none of the former user's may still be on their way.
-      if (known.fault === undefined && known.endOffset() > known.committedOffset()) await this.settle(known)
-      if (known.releaseCount === releaseCount) known.isReleased = false
-    }
-    // One that another owner has taken is taken back.
-    const shard = known !== undefined && known.fault === undefined ? known : await this.openNow(name, id, options)
-    shard.options = options
-    return shard
-  }
-
-  /** Callers open their shards in turn, so an outage of the store must not keep them waiting. */
-  private async settle(shard: ObjectShard): Promise<void> {
-    const deadline = this.calls.sleep(settleMsMax + this.options().gatherMs).then(() => true)
-    if (await Promise.race([shard.settleAppends(), deadline]))
-      throw definiteError({ reason: "io", message: `earlier appends to ${shardIdToString(shard.id)} are not stored yet` })
-  }
-
-  releaseShard(id: ShardId): void {
-    const name = shardIdToString(id)
-    if (this.opening.has(name)) this.releasedEarly.add(name)
-    const shard = this.shardsByName.get(name)
-    if (shard === undefined) return
-    shard.isReleased = true
-    shard.releaseCount++
-  }
-
-  private openNow(name: string, id: ShardId, options: ShardOptions): Promise<ObjectShard> {
-    this.releasedEarly.delete(name)
-    const known = this.opening.get(name)
-    if (known !== undefined) return known
-    const opening = this.claim(id, options).finally(() => this.opening.delete(name))
-    this.opening.set(name, opening)
-    return opening
-  }
-
-  /** Makes the shard this owner's, whoever had it. */
-  private async claim(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
-    for (;;) {
-      const found = await readManifest(this.calls, id)
-      if (found?.manifest.keyGeneration !== undefined && options.cipher === undefined) {
-        const message = `${shardIdToString(id)} is encrypted, and this node has no master key: see encryption.keyFile`
-        throw definiteError({ reason: "unsupported", message })
-      }
-      const { sharing } = this.hooks
-      // Between reading and replacing: a node that is given the shard after this answer makes the put fail, or comes after it.
-      if (sharing !== undefined && found !== undefined && found.manifest.nodeId !== sharing.nodeId)
-        await this.calls.run(sharing.mayTake(id))
-      const { log } = this.writer
-      const owner = { log, claim: this.nextClaim(), nodeId: sharing?.nodeId }
-      const before = found?.manifest
-      const states = before === undefined || before.log === log ? undefined : await this.endedLogs.end(before.log, log)
-      if (states !== undefined) this.wantSweep()
-      const claimed = before === undefined ? firstManifest(owner) : inheritedManifest(before, owner, states?.get(before.claim))
-      const manifest = withKeyGeneration(claimed, options.cipher?.generation)
-      let version: ObjectVersion
-      try {
-        version = await writeManifest(this.calls, id, manifest, found === undefined ? "absent" : { version: found.version })
-      } catch (error) {
-        if (hasReason(error, "conflict")) continue
-        throw error
-      }
-      // Ended meanwhile: what is appended now would be in no log that the manifest names.
-      if (this.writer.log !== log) continue
-      const shard = new ObjectShard(this, id, options, manifest, version)
-      shard.isReleased = this.releasedEarly.delete(shardIdToString(id))
-      this.shardsByName.set(shardIdToString(id), shard)
-      return shard
-    }
-  }
+  // --- manifests
 
   /** Stores the shard's next manifest, which includes `changes`. Returns false if `next` gives none, or if another owner has the shard by now. */
   store(shard: ObjectShard, next: () => Manifest | undefined, changes: ReadonlyArray<RunChange> = []): Promise<boolean> {
@@ -366,7 +275,6 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     const isShared = outputs.length > 0 && isOfLog(outputs[0].object)
     if (isShared && sources[0].firstOffset >= shard.manifestEnd && isAllowed()) {
       // The next checkpoint records the change. The sources are kept until then.
-      this.ledger.hasSharedRuns = true
       shard.replace(sources, outputs)
       return true
     }
@@ -379,39 +287,6 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     return false
   }
 
-  async remove(id: ShardId): Promise<void> {
-    const name = shardIdToString(id)
-    await this.opening.get(name)?.catch(() => {})
-    const shard = this.shardsByName.get(name) ?? this.removing.get(name)
-    const isOwned = shard?.isOwned === true
-    this.shardsByName.delete(name)
-    if (shard !== undefined) {
-      shard.removed = true
-      this.removing.set(name, shard)
-      await shard.turns.take(() => {})
-    }
-    if (!isOwned) await this.endLogOf(id)
-    await deleteShard(this.calls, id)
-    if (!isOwned) this.wantSweep()
-    if (shard === undefined || this.removing.get(name) !== shard) return
-    this.removing.delete(name)
-    const doubtfulRuns = shard.doubtfulChanges.flatMap(({ outputs }) => outputs)
-    const shared = [...shard.runs, ...doubtfulRuns].filter(({ object }) => isOfLog(object))
-    this.release(shard, shared)
-  }
-
-  /** Ends the log of the shard's last owner, which would otherwise keep the shard's runs for as long as it writes that log. */
-  private async endLogOf(id: ShardId): Promise<void> {
-    if (keyProblem(manifestKey(id)) !== undefined) return
-    try {
-      const log = (await readManifest(this.calls, id))?.manifest.log
-      if (log !== undefined && log !== this.writer.log) await this.endedLogs.end(log, this.writer.log)
-    } catch (error) {
-      // A damaged shard can be removed too.
-      if (!isDamage(error)) throw error
-    }
-  }
-
   // --- what nobody needs any more
 
   release(shard: ObjectShard, runs: ReadonlyArray<Run>): void {
@@ -422,7 +297,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     }
   }
 
-  private wantSweep(): void {
+  wantSweep(): void {
     this.sweepWantedAtMs ??= this.hooks.now()
   }
 

@@ -11,11 +11,6 @@ export interface Sharing {
   readonly nodeId: number
   /** Asked before a shard is taken from another node. Fails where it is not this node's at this moment. */
   mayTake(id: ShardId): Effect.Effect<void, StorageError>
-  /**
-   * Whether every node that could take a shard over, even after a downgrade, knows shared objects (0.7.1). Otherwise, and without this member,
-   * merges write only segments. Existing shared objects are read and cleaned in either case.
-   */
-  knowsSharedObjects?(): boolean
 }
 
 export interface ObjectLogOptions extends GroupOptions {

@@ -29,12 +29,21 @@ import {
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { BaseShard, removedError } from "../../shards/BaseShard.js"
-import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest, type Owner } from "./Manifest.js"
 import { isOfLog } from "../../objects/ObjectNames.js"
 import { type Run, runBytes, runIndexOf, totalBytes } from "../../objects/Run.js"
 import { hasReason, toReadError, toStorageError } from "../../objectStores/StoreCalls.js"
 import { Turns } from "../../shards/Turns.js"
+
+/** A batch on its way, or a new beginning of a shard where `batch` is undefined. */
+export interface Entry {
+  readonly shard: ObjectShard
+  readonly batch: Uint8Array | undefined
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly maxTimestampMs: number
+  readonly done: AppendCallback
+}
 
 export interface ShardHost {
   readonly batchBytesMax: number

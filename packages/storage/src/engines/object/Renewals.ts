@@ -11,10 +11,9 @@ import * as Effect from "effect/Effect"
 import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../../shards/guard.js"
-import type { Entry } from "./GroupWriter.js"
 import { inParallel } from "./inParallel.js"
 import type { Manifest } from "./Manifest.js"
-import type { ObjectShard } from "./ObjectShard.js"
+import type { Entry, ObjectShard } from "./ObjectShard.js"
 import { isDamage, type StoreCalls, toStorageError } from "../../objectStores/StoreCalls.js"
 
 export interface RenewalHost {

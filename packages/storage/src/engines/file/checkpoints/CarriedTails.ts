@@ -23,12 +23,9 @@ import { BlockBuilder, entryHeaderBytes, forEachEntry, readBlock, tailsFileOf } 
 
 const blockBytes = 512 * 1024
 const shardsPerBlockMax = 4096
-/** A node learns its compatibility level only after the engine has started. Until then, an existing file stays in use for so many ticks. */
-const startGraceTicks = 60
 
 export interface CarryingLog {
   readonly disk: DiskService
-  readonly options: { readonly carriesTails: boolean }
   readonly audit: { beforeWrite(path: string): void }
   readonly segmentsDirectory: string
   readonly shardsByNumber: ReadonlyMap<number, FileShard>
@@ -48,8 +45,6 @@ export class CarriedTails {
   /** The scrub has found the file damaged, so the next checkpoint replaces it. */
   isDamaged = false
   #generation = 0
-  #isAllowed: boolean | undefined
-  #graceTicks = startGraceTicks
 
   constructor(readonly log: CarryingLog) {}
 
@@ -58,21 +53,9 @@ export class CarriedTails {
     return this.file && { generation: this.file.generation, sizeBytes: this.file.sizeBytes }
   }
 
-  /** Whether the next checkpoint may carry tails. */
-  get isEnabled(): boolean {
-    return (this.#isAllowed ?? this.log.options.carriesTails) || (this.file !== undefined && this.#graceTicks > 0)
-  }
-
-  /** Follows a change of the option `carriesTails`. */
-  allow(isAllowed: boolean): void {
-    if (this.#isAllowed ?? this.log.options.carriesTails) this.#graceTicks = 0
-    this.#isAllowed = isAllowed
-  }
-
-  /** Returns whether a checkpoint is due: the file is no longer allowed, or so many of its records were removed that it should shrink. */
-  tick(): boolean {
-    if (this.#graceTicks > 0) this.#graceTicks--
-    return this.file !== undefined && (!this.isEnabled || this.file.sizeBytes > 2 * this.log.tails.sizeBytes)
+  /** Whether so many of the file's records were removed that a checkpoint should replace it. */
+  get isMostlyObsolete(): boolean {
+    return this.file !== undefined && this.file.sizeBytes > 2 * this.log.tails.sizeBytes
   }
 
   /** Puts the carried batches back into the tails of the catalog's shards. Rejects with `corrupt` if the file is damaged. */

@@ -5,9 +5,13 @@
  * `walSequence` on; replaying it over the catalog gives the state at the crash, and replaying more than is needed changes nothing.
  * The shards of a long catalog stand on lines of their own, between the first line of the JSON and its last, so that they can be read in steps.
  *
- * Format 2 says that the log may refer to batches in segment files. Releases before 0.6.0 would remove those, and refuse this format.
- * Format 3 says that it may also refer to batches in its own earlier frames. Release 0.6.0 refuses it.
- * Format 4 is format 3 with a file of carried tails, which releases before 0.7.1 would remove. It is written only while there is such a file.
+ * Format 4 is written, and all formats are read in the same way. They differ only in what they allow:
+ *
+ * | format | adds                                                 |
+ * | ------ | ---------------------------------------------------- |
+ * | 2      | references from the log to batches in segment files  |
+ * | 3      | references from the log to its own earlier frames    |
+ * | 4      | a file of carried tails                              |
  */
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -19,12 +23,11 @@ import { definiteError } from "../../../WriteOutcome.js"
 import { Segment } from "../segments/Segment.js"
 import { corrupt } from "../../../disk/StorageFailure.js"
 
+const format = 4
 const checksumBytes = 9
 const shardsPerLine = 250
 /** The first steps of a job never pause, so a step is much shorter than a line. */
 const shardsPerStep = 25
-
-export type CatalogFormat = 1 | 2 | 3
 
 /** A power loss took a shard's batch at `offset`: its frames from there on do not count, in the log up to part `walSequence`. */
 export interface Cut {
@@ -44,7 +47,6 @@ export interface CatalogShard {
 }
 
 export interface Catalog<Shards extends Iterable<CatalogShard> = ReadonlyArray<CatalogShard>> {
-  readonly format: CatalogFormat
   readonly cuts: ReadonlyArray<Cut>
   readonly walSequence: number
   readonly nextShardNumber: number
@@ -109,8 +111,8 @@ function* concatenate(pieces: ReadonlyArray<Buffer>): Generator<undefined, Buffe
   return bytes
 }
 
-function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: AnyCatalog): Generator<undefined, Buffer> {
-  const head = { format: tails === undefined ? format : 4, walSequence, nextShardNumber }
+function* encode({ cuts, nextShardNumber, shards, tails, walSequence }: AnyCatalog): Generator<undefined, Buffer> {
+  const head = { format, walSequence, nextShardNumber }
   const rest = { ...(cuts.length > 0 ? { cuts } : {}), tails }
   const pieces = [Buffer.alloc(checksumBytes, "\n")]
   let checksum = 0
@@ -183,8 +185,8 @@ function* decode(bytes: Buffer, path: string): Generator<undefined, Catalog> {
     start = end
     yield
   }
-  const { cuts = [], format, nextShardNumber, tails, walSequence } = text
-  return { format: format === 4 ? 3 : format, cuts, walSequence, nextShardNumber, shards, tails }
+  const { cuts = [], nextShardNumber, tails, walSequence } = text
+  return { cuts, walSequence, nextShardNumber, shards, tails }
 }
 
 /** Throws `corrupt` where the text is not what was written. */

@@ -1,11 +1,10 @@
 /**
  * Takes the catalog of the current moment, which stays the same for as long as its user runs.
  */
-import type { Catalog, CatalogFormat, Cut } from "./Catalog.js"
+import type { Catalog, Cut } from "./Catalog.js"
 import { ShardsSnapshot, type SnapshotSource } from "./ShardsSnapshot.js"
 
-interface CatalogSource extends SnapshotSource {
-  readonly frames: { readonly format: CatalogFormat }
+export interface CatalogSource extends SnapshotSource {
   readonly cuts: ReadonlyArray<Cut>
   readonly walSequence: number
   readonly carried: { readonly named: Catalog["tails"] }
@@ -16,7 +15,6 @@ export const withCatalog = async <A>(log: CatalogSource, use: (catalog: Catalog<
   const shards = new ShardsSnapshot(log)
   try {
     return await use({
-      format: log.frames.format,
       cuts: log.cuts.filter(({ walSequence }) => walSequence >= log.walSequence),
       walSequence: log.walSequence,
       nextShardNumber: log.nextShardNumber,

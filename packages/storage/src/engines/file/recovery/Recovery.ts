@@ -122,7 +122,6 @@ function* restore(log: FileLog, catalog: Catalog): Generator<undefined> {
   }
   log.nextShardNumber = catalog.nextShardNumber
   log.walSequence = catalog.walSequence
-  log.frames.savedFormat = catalog.format
   log.cuts = catalog.cuts
 }
 

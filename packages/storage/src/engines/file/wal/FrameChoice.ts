@@ -1,13 +1,10 @@
 /**
  * Chooses what the write-ahead log holds for a batch: the batch, a reference to its place in a segment, a reference to an earlier frame, or, for a
  * journal's entry, the entry without the large batches that it contains.
- *
- * Invariant: the log uses a kind of frame only once the catalog on disk has a format that older releases refuse.
  */
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { EmbeddedRange } from "../../../Shard.js"
 import type { ExpectedBatch, PlaceQuery } from "./BatchPlace.js"
-import type { CatalogFormat } from "../checkpoints/Catalog.js"
 import { ExpectedBatches } from "./ExpectedBatches.js"
 import type { FileShard, LogEntry } from "../FileShard.js"
 import type { LargeBatches } from "./LargeBatches.js"
@@ -19,36 +16,27 @@ export interface FrameChoiceParts {
   readonly large: LargeBatches
   readonly largeBatchBytes: number
   segmentBytes(shard: FileShard): number
-  saveCatalog(): void
 }
 
 export class FrameChoice {
-  /** The format of the catalog on disk. */
-  savedFormat: CatalogFormat = 1
   readonly repeated = new RepeatedBatches()
   readonly #expected = new ExpectedBatches()
-  #wantedFormat: CatalogFormat = 1
 
   constructor(readonly parts: FrameChoiceParts) {}
-
-  /** The format that the next catalog will have. */
-  get format(): CatalogFormat {
-    return Math.max(this.savedFormat, this.#wantedFormat) as CatalogFormat
-  }
 
   frameOf(entry: LogEntry, position: number): FrameFields {
     const { payload, shard, syncsAlone } = entry
     if (position === walHeaderSizeBytes + frameHeaderSizeBytes) this.repeated.clear()
     if (entry.kind !== frameKind.batch || shard.removed) return entry
     const embedded = entry.hints?.embedded
-    if (embedded !== undefined && this.#allows(3)) return this.#frameOfEntry(entry, embedded, position)
+    if (embedded !== undefined) return this.#frameOfEntry(entry, embedded, position)
     const { large, largeBatchBytes } = this.parts
     const isLarge = payload.length >= largeBatchBytes
     const destination = isLarge ? entry.hints?.destination : undefined
     if (destination !== undefined) this.#expected.bind(destination, shard)
     const repeat = this.repeated.take(payload)
     if (repeat !== undefined) return { kind: frameKind.repeat, shardNumber: shard.number, payload: repeat, syncsAlone }
-    if (!isLarge || !this.#allows(2)) return entry
+    if (!isLarge) return entry
     return large.write(entry, this.#query(shard, entry.baseOffset, [])) ?? entry
   }
 
@@ -90,14 +78,5 @@ export class FrameChoice {
     const { largeBatchBytes } = this.parts
     shard.host.audit.beforeAppend(shard)
     return { shard, baseOffset, expected, largeBatchBytes, segmentBytes: this.parts.segmentBytes(shard) }
-  }
-
-  #allows(format: CatalogFormat): boolean {
-    if (this.savedFormat >= format) return true
-    if (this.#wantedFormat < format) {
-      this.#wantedFormat = format
-      this.parts.saveCatalog()
-    }
-    return false
   }
 }

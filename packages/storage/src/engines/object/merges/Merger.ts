@@ -176,7 +176,7 @@ export class Merger {
   }
 
   /** The jobs for the selected runs, sorted by topic and partition. */
-  private plan(includes: (run: Run, shard: ObjectShard) => boolean, mayShare = this.log.mayShare()): ReadonlyArray<Job> {
+  private plan(includes: (run: Run, shard: ObjectShard) => boolean, mayShare = true): ReadonlyArray<Job> {
     const limits = this.log.options()
     const selectionOf = (shard: ObjectShard): Selection => ({
       includes: (run) => includes(run, shard),
@@ -238,8 +238,7 @@ export class Merger {
     if (mergeable.load(unmergedBytesMax) >= urgentLoad) return true
     // Merging costs the store as much as appending, so it lets a burst of appends pass first.
     if (log.isBusy) return false
-    // Without shared objects, a merge costs two requests for each shard, so it waits for more bytes.
-    return mergeable.bytes >= mergeBytesOf(log.options()) || (mergeable.objectCount >= mergeRunsMax && log.mayShare())
+    return mergeable.bytes >= mergeBytesOf(log.options()) || mergeable.objectCount >= mergeRunsMax
   }
 
   /** Merges the oldest log objects, if that is due. */
@@ -301,7 +300,6 @@ export class Merger {
       return this.stepsFor(jobs, level)
     }
 
-    if (!this.log.mayShare()) return []
     for (const level of [...new Set(objects.map(levelOf))].sort()) {
       const jobs = this.plan((run) => levelOf(run.object) === level)
       if (isLevelDue(jobs, limits)) return this.stepsFor(jobs, level + 1)

@@ -10,17 +10,7 @@
  */
 import { dirname, join } from "node:path"
 import { type DiskService, readWhole, replaceWhole } from "../disk/Disk.js"
-
-export interface TierWriters {
-  /** Is the end of the name of each new object. */
-  readonly current: string
-  /** Includes `current`. */
-  readonly all: ReadonlySet<string>
-  /** Whether objects without one of these marks must stay, even after their records were deleted. Absent: they need not. */
-  readonly keepsInherited?: (() => boolean) | undefined
-  /** Makes `keepsInherited` true until the operator ends that. */
-  readonly markAsCopy?: (() => Promise<void>) | undefined
-}
+import type { TierWriters } from "../ports/TierWriters.js"
 
 export const copyMarkerName = "keep-tier-objects"
 
