@@ -1,3 +1,4 @@
+/** What the shard groups of a cluster allow a virtual host to do. */
 import { groupsOf, isImplicit } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 

@@ -1,3 +1,4 @@
+/** Lets a declaration wait until a queue that may end by itself has decided whether it does. */
 import { guarded } from "../../codec/guarded.js"
 import { type HostedQueue, mayEnd } from "../../topology/Topology.js"
 import type { Done } from "../HostPorts.js"
