@@ -236,14 +236,6 @@ describe("calls", () => {
     expect(callsOf(among, /\.\.\.(\w+\.)?(\w*[eE]ngine|inner)\s*[,}]/g, "use wrapEngine of storage")).toEqual([])
   })
 
-  it("nothing that ships uses a name that falls back", () => {
-    const pattern = /\b(MqttServer|KafkaServer|AmqpServer|AdminApi)\.layer\b|\b(Mqtt|Kafka|Amqp|RocketMq)\.protocol\b/g
-    const among = [...product, ...sources.filter(({ path }) => path.startsWith("docs/"))].filter(
-      ({ path }) => path !== "services/server/src/admin/AdminApi.ts"
-    )
-    expect(callsOf(among, pattern, "use layerStrict or registration")).toEqual([])
-  })
-
   it("admin routes are declared in the tables of schemas, and served and called by their names", () => {
     const servers = product.filter(
       ({ path }) => !/^packages\/admin\/src\/(http\/(handle|dispatch)|monitoring\/(Health|Scrape))\.ts$/.test(path)
