@@ -21,9 +21,14 @@ const connectors = {
   upserts: { ...postgres, upsertKeys: ["id"] },
   decodes: { ...postgres, columns: { at: "schema_decode('s', payload).at" } },
   lake: { type: "parquet", folder: "/lake" },
-  fed: hook
+  fed: hook,
+  chained: { ...hook, topic: "bound" },
+  keyed: { ...hook, topic: "keys" }
 }
 const rules = {
+  first: { sql: 'SELECT payload.id FROM "$topics/orders"', actions: [{ to: "topic", topic: "middle" }] },
+  second: { sql: 'SELECT topic FROM "other", "$topics/middle"', actions: [{ to: "mqtt", topic: "out/${topic}" }] },
+  keys: { sql: 'SELECT topic FROM "in/#"', actions: [{ to: "topic", topic: "keys", key: '{"id":${topic}}' }] },
   filters: { sql: 'SELECT payload.id FROM "in/#"', actions: [{ to: "connector", connector: "plain" }] },
   records: { sql: 'SELECT payload.id FROM "$topics/orders"', actions: [{ to: "connector", connector: "fed" }] }
 }
@@ -44,6 +49,7 @@ const imageAt = (level: number): Image => {
     command("CreateTenant", { tenant, quota: {} }),
     command("CreateTenant", { tenant: "shop", quota: {} }),
     command("CreateTopic", { tenant, name: "packed", settings: [{ key: "compression.type", value: "zstd" }] }),
+    command("CreateTopic", { tenant: "shop", name: "bound", mqttFilter: "out/#" }),
     command("ChangeDefinitions", { tenant: "shop", writes, conditions: [], quotas: [] })
   )
   return apply(image, recordLevel(level, image.version + 1), image.version + 1)
@@ -64,8 +70,8 @@ const pausedIn = (image: Image) =>
   valuesOf(image, "connector").flatMap(({ name, options }) => (options.isPaused === true ? name : []))
 
 it.each([
-  [1, "decodes fed fields lake unquoted upserts"],
-  [2, "decodes fed fields lake upserts"],
+  [1, "chained decodes fed fields keyed lake unquoted upserts"],
+  [2, "chained decodes fed fields lake upserts"],
   [5, "decodes lake upserts"],
   [6, ""],
   [10, ""]
@@ -92,7 +98,7 @@ it("it changes nothing of a connector but the pause, and nothing of a rule", () 
 
 it("it names the rules and topics whose readers get something else", () => {
   const image = migrated(imageAt(4))
-  expect(valuesOf(image, "migration-note").at(-1).text).toMatch(/tombstone.*these rules: records\.$/)
+  expect(valuesOf(image, "migration-note").at(-1).text).toMatch(/tombstone.*these rules: first, records\.$/)
   expect(valuesOf(image, "migration-note", tenant).map(({ text }) => text)).toEqual([
     expect.stringMatching(/need its codec: packed\.$/)
   ])

@@ -39,8 +39,8 @@ export class FullStopNeeded extends UpgradeNeeded {
       `node ${this.nodeId} still runs release ${this.version}, and the cluster has compatibility level ${this.level}.`,
       `A rolling upgrade starts from ${previousRelease} at level ${previousLevel}.`,
       `Either stop all nodes, install ${this.release} on each, and start them all, which migrates the data.`,
-      `Or start this node with its earlier release, upgrade all nodes to ${previousRelease}, run "effectmq cluster compatibility raise",`,
-      `and then upgrade one node at a time`
+      `Or, from 0.6.0 on, install ${previousRelease} on this node and then on one node after the other,`,
+      `run "effectmq cluster compatibility raise", and then upgrade in the same way`
     ].join(" ")
   }
 }

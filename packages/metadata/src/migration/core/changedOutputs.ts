@@ -1,10 +1,11 @@
 /**
  * Finds the rules and connectors of older data that now write something else. Each reason completes the sentence "With this release, ...".
  *
- * The checks read the text of a definition. They may name a job whose data never meet the change, but they miss none.
+ * The checks read the text of a definition. They may name a job whose data never meet the change.
  */
 import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
+import { isObject } from "effect/Predicate"
 
 /** What the data had before the migration. */
 export interface Earlier {
@@ -18,12 +19,16 @@ export interface Earlier {
 const quotedJson = "text that is one JSON value is inserted into a JSON template as it is, unless its placeholder is in quotes"
 const textTimes = "the dates and times of schemas are written as ISO 8601 text, unless they are wrapped in int()"
 const logicalTypes = "a Protobuf wrapper or Struct is written as its content, and a date or time as text"
-const passedTombstones = "a tombstone is passed on as a tombstone, and not as a record with empty fields"
+const passedTombstones = "a tombstone is passed on, and deletes its key in a compacted topic or in a target"
 const deadTombstones = "a tombstone becomes a dead letter, unless the connector has --tombstones"
 const deletedRows = "a tombstone deletes its row in PostgreSQL"
 
-const hasPlaceholderOutsideQuotes = (template: string | undefined): boolean =>
-  template !== undefined && /^\s*[[{]/.test(template) && template.replace(/"(\$\{[^}]*\}|[^"\\]|\\.)*"/gs, "").includes("${")
+const hasPlaceholderOutsideQuotes = (template: string): boolean =>
+  /^\s*[[{]/.test(template) && template.replace(/"(\$\{[^}]*\}|[^"\\]|\\.)*"/gs, "").includes("${")
+
+/** Keys, headers and topics are templates too. */
+const hasJsonTemplate = (value: unknown): boolean =>
+  typeof value === "string" ? hasPlaceholderOutsideQuotes(value) : isObject(value) && Object.values(value).some(hasJsonTemplate)
 
 const ofDecoding = (definition: unknown, earlier: Earlier): ReadonlyArray<string | false> =>
   /schema_decode/i.test(JSON.stringify(definition))
@@ -32,7 +37,7 @@ const ofDecoding = (definition: unknown, earlier: Earlier): ReadonlyArray<string
 
 export const changesOfRule = ({ actions, sql }: Rule, earlier: Earlier): ReadonlyArray<string> =>
   [
-    earlier.level < 2 && actions.some(({ payload }) => hasPlaceholderOutsideQuotes(payload)) && quotedJson,
+    earlier.level < 2 && actions.some(hasJsonTemplate) && quotedJson,
     // Only a stored topic has tombstones.
     earlier.level < 5 && sql.includes("$topics/") && /payload/i.test(JSON.stringify([sql, actions])) && passedTombstones,
     ...ofDecoding([sql, actions], earlier)
@@ -42,7 +47,6 @@ const ofType = (options: ConnectorOptions, { hasSchemas, level }: Earlier): Read
   switch (options.type) {
     case "webhook":
       return [
-        level < 2 && hasPlaceholderOutsideQuotes(options.body) && quotedJson,
         level < 5 &&
           (options.tombstones ?? options.documentId) === undefined &&
           /payload/i.test(options.body ?? "") &&
@@ -57,12 +61,9 @@ const ofType = (options: ConnectorOptions, { hasSchemas, level }: Earlier): Read
   }
 }
 
-/** `feeders` are the rules that write to the connector. */
-export const changesOfConnector = (
-  options: ConnectorOptions,
-  feeders: ReadonlyArray<Rule>,
-  earlier: Earlier
-): ReadonlyArray<string> => {
-  const own = [...ofType(options, earlier), ...ofDecoding(options, earlier)].filter((reason) => reason !== false)
-  return [...new Set([...own, ...feeders.flatMap((rule) => changesOfRule(rule, earlier))])]
-}
+export const changesOfConnector = (options: ConnectorOptions, earlier: Earlier): ReadonlyArray<string> =>
+  [
+    earlier.level < 2 && hasJsonTemplate(options) && quotedJson,
+    ...ofType(options, earlier),
+    ...ofDecoding(options, earlier)
+  ].filter((reason) => reason !== false)

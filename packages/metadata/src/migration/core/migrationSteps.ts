@@ -23,6 +23,7 @@ import { levelOf } from "../../core/cluster/compatibility.js"
 import { type Image, nameKey } from "../../core/image/Image.js"
 import { activeMirrorOf, mirrorStateOf } from "../../core/image/MirroredTopics.js"
 import { changesOfConnector, changesOfRule, type Earlier } from "./changedOutputs.js"
+import { Downstream } from "./Downstream.js"
 
 type Unstamped<Tag extends "SetConfig" | "ChangeDefinitions"> = Omit<CommandOf<Tag>, "commandId" | "atMs">
 
@@ -47,15 +48,30 @@ const noteOn = (name: string, names: ReadonlyArray<string>, text: string): Reado
 const storedOf = <A>(image: Image, kind: string, tenant: string): ReadonlyArray<{ readonly name: string; readonly value: A }> =>
   Array.from(image.definitions.setOf(kind, tenant).byName.inOrder(), ([name, { value }]) => ({ name, value: JSON.parse(value) }))
 
+const topicsOf = (image: Image, tenant: string): ReadonlyArray<Topic> =>
+  Array.from(image.topicsByName.withPrefix(nameKey(tenant, "")), ([, topic]) => topic)
+
 const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyArray<Note> => {
   const ownRules = storedOf<Rule>(image, rules.kind, tenant)
   const ownConnectors = storedOf<Connector>(image, connectors.kind, tenant)
-  const feeds = ownRules.flatMap(({ value: rule }) =>
-    rule.actions.flatMap((action) => (action.to === "connector" ? [{ connector: action.connector, rule }] : []))
+  const downstream = new Downstream()
+  for (const { value } of ownRules) downstream.addRule(value)
+  for (const { name, value } of ownConnectors) downstream.addConnector(name, value.options)
+  for (const topic of topicsOf(image, tenant)) downstream.addTopic(topic)
+  const changed = ownRules.flatMap(({ name, value: rule }) =>
+    changesOfRule(rule, earlier).map((reason) => ({ name, rule, reason }))
   )
-  const feedsByConnector = Map.groupBy(feeds, ({ connector }) => connector)
+  const changes = Array.from(
+    Map.groupBy(changed, ({ reason }) => reason),
+    ([reason, named]) => ({
+      reason,
+      names: named.map(({ name }) => name),
+      reached: downstream.connectorsAfter(named.map(({ rule }) => rule))
+    })
+  )
   const paused = ownConnectors.flatMap(({ name, value }): ReadonlyArray<Note> => {
-    const reasons = changesOfConnector(value.options, feedsByConnector.get(name)?.map(({ rule }) => rule) ?? [], earlier)
+    const ofRules = changes.filter(({ reached }) => reached.has(name)).map(({ reason }) => `in a rule that feeds it, ${reason}`)
+    const reasons = [...changesOfConnector(value.options, earlier), ...ofRules]
     if (reasons.length === 0) return []
     const text = `The connector ${name} is paused, and keeps its position. With this release, ${reasons.join("; ")}.`
     const pause = {
@@ -66,13 +82,8 @@ const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyAr
     return [{ name: `connector/${name}`, text, pause }]
   })
   // A rule keeps running, because a paused rule on MQTT filters would miss messages.
-  const changed = ownRules.flatMap(({ name, value }) => changesOfRule(value, earlier).map((reason) => ({ name, reason })))
-  const ofRules = [...Map.groupBy(changed, ({ reason }) => reason)].flatMap(([reason, named], index) =>
-    noteOn(
-      `rules/${index}`,
-      named.map(({ name }) => name),
-      `With this release, ${reason}. Check the readers of these rules`
-    )
+  const ofRules = changes.flatMap(({ names, reason }, index) =>
+    noteOn(`rules/${index}`, names, `With this release, ${reason}. Check the readers of these rules`)
   )
   const mirrors =
     ownRules.length + ownConnectors.length === 0 ? [] : storedOf<{ isPromoted?: boolean }>(image, clusterMirrors.kind, tenant)
@@ -98,7 +109,7 @@ const isPromotedConnectorTopic = (image: Image, topic: Topic): boolean => {
 }
 
 const notesOnTopics = (image: Image, tenant: string, level: number): ReadonlyArray<Note> => {
-  const topics = Array.from(image.topicsByName.withPrefix(nameKey(tenant, "")), ([, topic]) => topic)
+  const topics = topicsOf(image, tenant)
   const namesWhere = (isNamed: (topic: Topic) => boolean) => topics.filter(isNamed).map(({ name }) => name)
   return [
     ...noteOn(
