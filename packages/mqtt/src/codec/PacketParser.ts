@@ -75,8 +75,6 @@ export class PacketParser {
   private partialSize = 0
   /** What of its buffer is counted among all unfinished packets. */
   private partialCounted = 0
-  /** What is counted of bytes that others hold for this parser. */
-  private outsideCounted = 0
   /** What came while the parser was stopped. */
   private held: Array<Buffer> = []
   private running = false
@@ -160,7 +158,6 @@ export class PacketParser {
   close(): void {
     this.closed = true
     this.forgetPartial()
-    this.countOutside(0)
     this.held = []
     this.connectBytes = undefined
   }
@@ -298,21 +295,6 @@ export class PacketParser {
       this.partialCounted = size
     }
     return Buffer.allocUnsafe(size)
-  }
-
-  /** So many bytes that are to come to this parser are held elsewhere: they count as the parser's own do. */
-  holdsOutside(bytes: number): void {
-    if (this.closed || this.countOutside(bytes > uncountedMax ? bytes : 0)) return
-    this.close()
-    this.handler.onMalformed(shortage())
-  }
-
-  private countOutside(bytes: number): boolean {
-    const more = bytes - this.outsideCounted
-    if (more > 0 && !this.memory.take(more)) return false
-    if (more < 0) this.memory.give(-more)
-    this.outsideCounted = bytes
-    return true
   }
 
   private forgetPartial(): void {

@@ -8,7 +8,6 @@ import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban, BanKind } from "@effectmq/schemas/metadata/Ban"
 import type { Configs } from "@effectmq/schemas/metadata/Configs"
 import type { ConfigValue } from "@effectmq/schemas/metadata/MetadataCommand"
-import { isAtLeast } from "@effectmq/schemas/Version"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -135,7 +134,3 @@ export const withAcl = (image: Image, tenant: string, acl: TenantAcl): Pick<Imag
   const acls = acl.size === 0 ? aclsOf(image).delete(tenant) : aclsOf(image).set(tenant, acl)
   return { aclRulesByTenant: Object.defineProperty(acls.lazyMap(arrayOf), indexed, { value: acls }) }
 }
-
-/** Whether all nodes of the cluster run that release or a later one: before, nothing is written in its new forms. */
-export const isEveryNodeAtLeast = ({ nodesById }: Image, release: string): boolean =>
-  nodesById.size < 2 || [...nodesById.values()].every(({ version }) => isAtLeast(version, release))

@@ -172,10 +172,6 @@ export abstract class ConnectionMachine
     if (this.session !== undefined) this.stopWaiting ??= this.budget.holdInput()
   }
 
-  onUnfinished(bytes: number): void {
-    this.parser.holdsOutside(bytes)
-  }
-
   packetSizeAt(written: Buffer, at: number): number {
     return packetSizeAt(written, at)
   }
