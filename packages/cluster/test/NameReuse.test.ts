@@ -2,11 +2,10 @@ import { expect, it } from "@effect/vitest"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { deltaOf } from "@effectmq/metadata/core/image/Delta"
-import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as NameReuse from "../src/deletion/NameReuse.js"
@@ -19,8 +18,7 @@ const submit = (_tag: "CreateTopic" | "DeleteTopic", name: string) =>
 /** Registers a second node. `started` runs an effect as a process of the first node that has just started. */
 const twoNodes = Effect.gen(function* () {
   const [metadata, control] = [yield* Metadata, yield* ClusterControl]
-  yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 1 })])
-  const node = { nodeId: 2, name: "two", version: "0.6.0", addresses: [], roles: ["broker"] } as const
+  const node = { nodeId: 2, name: "two", version, addresses: [], roles: ["broker"] } as const
   yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
   const other = { timesAsked: 0, isBehind: false }
   const imageVersionOf = (nodeId: number) =>

@@ -6,6 +6,7 @@ import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as MemoryRaftStore from "@effectmq/raft/stores/MemoryRaftStore"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import { version as ownVersion } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
@@ -22,7 +23,7 @@ import * as MetadataStore from "../src/MetadataStore.js"
 import { anyCommand, command, tenant } from "./commands.js"
 
 const options: MetadataStore.MetadataStoreOptions = {
-  node: { nodeId: 1, name: "n", version: "0.1.0", addresses: [], roles: ["meta", "broker"] }
+  node: { nodeId: 1, name: "n", version: ownVersion, addresses: [], roles: ["meta", "broker"] }
 }
 
 type Body<A, E> = (metadata: MetadataService, controller: ControllerService) => Effect.Effect<A, E>

@@ -60,19 +60,35 @@ const linesOf = (metadata: MetadataService) => imageToEvents(metadata.image()).m
 const withoutNode = (lines: ReadonlyArray<string>) =>
   lines.filter((line) => !line.includes("RegisterNode") && !line.includes("NodeRegistered"))
 
+/** The migration adds a kept choice, a note on it and the level. Each is one event and one reply. */
+const migrationLines = [
+  /"ConfigSet".*nackCountsAsFailure/,
+  /"DefinitionPut".*nackCountsAsFailure/,
+  /"DefinitionPut".*level\\":11/
+]
+const migratedVersion = oldVersion + 2 * migrationLines.length
+
+const expectOldAndMigrated = (metadata: MetadataService): void => {
+  const lines = withoutNode(linesOf(metadata))
+  expect(lines.filter((line) => oldLines.includes(line))).toEqual(withoutNode(oldLines))
+  const added = lines.filter((line) => !oldLines.includes(line))
+  expect(added).toHaveLength(2 * migrationLines.length)
+  expect(added).toEqual(expect.arrayContaining(migrationLines.map((pattern) => expect.stringMatching(pattern))))
+}
+
 describe("the metadata of release 0.1", () => {
   it("goes on with everything it held, its sequence and its memory of commands; the old file is kept under another name", async () => {
     const store = () => upgraded(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") }))
     const after = await started(store(), (metadata, controller) =>
       Effect.gen(function* () {
-        expect(withoutNode(linesOf(metadata))).toEqual(withoutNode(oldLines))
+        expectOldAndMigrated(metadata)
         expect(metadata.image().nodesById.get("1")?.storeId).toBeDefined()
         // One event and one reply for the node's registration.
-        expect(metadata.image().version).toBe(oldVersion + 2)
+        expect(metadata.image().version).toBe(migratedVersion + 2)
         const again = command("CreateTopic", { tenant, name: "topic-0", partitions: 1, commandId: "old-1" })
         expect(yield* controller.submit(again)).toEqual({ topicId: 7, version: 8 })
         const made = yield* controller.submit(command("CreateTopic", { tenant, name: "new" }))
-        expect(made.topicId).toBe(oldVersion + 3)
+        expect(made.topicId).toBe(migratedVersion + 3)
         return linesOf(metadata)
       })
     )
@@ -161,9 +177,7 @@ describe("the metadata of release 0.1", () => {
       const contents = emptyContents()
       done = await importUntil(contents, steps)
       const store = Layer.sync(RaftStore, () => makeStore(contents))
-      await started(upgraded(store), (metadata) =>
-        Effect.sync(() => expect(withoutNode(linesOf(metadata))).toEqual(withoutNode(oldLines)))
-      )
+      await started(upgraded(store), (metadata) => Effect.sync(() => expectOldAndMigrated(metadata)))
       expect(readdirSync(directory)).toEqual(["metadata.sqlite.imported"])
     }
     // Term, one chunk, the snapshot, the name, the directory.

@@ -116,6 +116,6 @@ describe("unfinished packets", () => {
     world.advance(10_000)
     const next = world.connect("next")
     next.raw(begun(40_000))
-    expect(world.lines.filter(({ level }) => level === "warn")).toMatchObject([{}, { fields: { clientId: "next", count: 3 } }])
+    expect(world.lines.filter(({ level }) => level === "warn")).toMatchObject([{}, { fields: { clientId: "next", count: 2 } }])
   })
 })

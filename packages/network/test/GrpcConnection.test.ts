@@ -4,6 +4,7 @@ import { type ClientHttp2Session, connect, constants } from "node:http2"
 import { type AddressInfo, createServer } from "node:net"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished, vi } from "vitest"
+import { MemoryAccount } from "../src/budgets/MemoryBudget.js"
 import { callBytes, GrpcConnection, type GrpcService } from "../src/clients/GrpcConnection.js"
 
 /** A server with room for ten calls with short headers, beside the first of each connection. It never answers. */
@@ -28,7 +29,7 @@ const serve = async (limitBytes = 2 ** 28) => {
       close: () => socket.destroy(),
       pause() {},
       resume() {},
-      budget: { tenant: "" }
+      budget: { tenant: "", memory: new MemoryAccount([]) }
     }
     const grpc = new GrpcConnection(connection as never, service)
     socket.on("data", (chunk: Buffer) => grpc.onData(chunk)).on("close", () => grpc.onClose())
