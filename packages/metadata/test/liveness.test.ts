@@ -2,6 +2,7 @@
 import { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
@@ -29,12 +30,13 @@ const options = { heartbeatMs: 1_000, silentMsMax: 6_000 }
 const leading = (term: number, isRefused?: Liveness.FencingParts["isRefused"]) => {
   const submitted: Array<string> = []
   const nodeLiveness = new NodeLiveness()
-  const node = { term, fencedAtMs: undefined as number | undefined, refuses: 0 }
+  const node = { term, version, fencedAtMs: undefined as number | undefined, refuses: 0 }
   const states = () =>
     [1, 2].reduce(
       (table, nodeId) =>
         table.set(String(nodeId), {
           nodeId,
+          version: nodeId === 2 ? node.version : version,
           rpcAddress: "there:1",
           fencedAtMs: nodeId === 2 ? node.fencedAtMs : undefined
         } as unknown as NodeState),
@@ -89,6 +91,16 @@ describe("the leader", () => {
     isGone = true
     await passes(3_000)
     expect(submitted).toEqual(["FenceNode 2"])
+  })
+
+  it("does not take back a fenced node of a release that cannot join", async () => {
+    const { beats, node, submitted } = leading(1)
+    Object.assign(node, { version: "0.9.0", fencedAtMs: 1 })
+    await beats(5)
+    expect(submitted).toEqual([])
+    node.version = version
+    await beats(2)
+    expect(submitted).toEqual(["UnfenceNode 2"])
   })
 
   it("waits longer for a node that stalls again and again, and no longer once that node is calm", async () => {

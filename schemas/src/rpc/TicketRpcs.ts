@@ -3,7 +3,6 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import { versionOf } from "../Features.js"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -19,7 +18,5 @@ export type TicketSeed = typeof TicketSeed.Type
 export const ExchangeTicketSeed = Rpc.make("ExchangeTicketSeed", { payload: TicketSeed, success: TicketSeed })
 
 export const ticketChannel = "tickets/1"
-/** The release that first answered this call. */
-export const ticketCallsSince = versionOf("ticket-calls")
 
 export class TicketRpcs extends RpcGroup.make(ExchangeTicketSeed) {}
