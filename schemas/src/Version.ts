@@ -3,13 +3,6 @@
  */
 export const version = "0.11.0"
 
-const releasesByDevelopmentVersion = new Map([
-  ["0.6.1", "0.7.0"],
-  ["0.7.1", "0.8.0"]
-])
-
-export const releasedVersionOf = (since: string): string => releasesByDevelopmentVersion.get(since) ?? since
-
 const numbersOf = (release: string): ReadonlyArray<number> => (release.match(/\d+/g) ?? []).slice(0, 3).map(Number)
 
 /** Whether a node of that version knows what came with the release. */

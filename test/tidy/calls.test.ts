@@ -112,14 +112,11 @@ describe("calls", () => {
   })
 
   it("every long job has a name", () => {
-    // The types of the drivers require it. Only these two, and the released module of schemas, let it be left out.
+    // The types of the drivers require it. Only these two let it be left out.
     const drivers = /\/(scheduler\/Steps|makeSlices(\.js)?)$/
     const pattern = /(?<![.*\w])(makeSlices|new Steps)\((?!\s*("|name\b))/g
     const among = product.filter(({ imports }) => imports.some(({ specifier }) => drivers.test(specifier)))
-    expect([
-      ...callsOf(among, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf'),
-      ...importsOf(/\/legacy\/Ticks/, /^packages\/admin\/src\/http\/NamePages\.ts$/, "use @effectmq/runtime/scheduler")
-    ]).toEqual([])
+    expect(callsOf(among, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf')).toEqual([])
   })
 
   it("the special ways to pace work stay with their cases", () => {
@@ -133,7 +130,7 @@ describe("calls", () => {
       JobQueue: "JobQueue Delayed"
     }
     const wrong = Object.entries(filesByName).flatMap(([name, files]) => {
-      const allowed = new RegExp(String.raw`^packages/runtime/|/legacy/|/(${files.replaceAll(" ", "|")})\.ts$`)
+      const allowed = new RegExp(String.raw`^packages/runtime/|/(${files.replaceAll(" ", "|")})\.ts$`)
       const among = product.filter(({ path }) => !allowed.test(path))
       return callsOf(among, new RegExp(String.raw`\b${name}\(`, "g"), "use a driver of packages/runtime/README.md")
     })
@@ -170,17 +167,7 @@ describe("calls", () => {
 
   it("a service is optional only where its absence has a meaning", () => {
     const servicesByPath: Readonly<Record<string, string>> = {
-      // Required by the type of `layerStrict`; only a deprecated `layer` can be without them.
-      "packages/admin/src/callers/CallerRights.ts": "Authorizer Bans",
-      "packages/admin/src/access/LoginsResource.ts": "Authenticator Authorizer Bans",
-      "packages/admin/src/routing/RoutingResource.ts": "Authorizer Bans",
-      "packages/admin/src/callers/principalCallers.ts": "Authenticator Bans",
-      "packages/amqp/src/queue/StreamTopics.ts": "Metadata Controller",
-      "packages/amqp/src/cluster/NodeHosts.ts": "Metadata Controller",
-      "packages/amqp/src/cluster/GroupHosts.ts": "Controller",
-      "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
-      "packages/admin/src/watches/EventsResource.ts": "AdminServer",
       "packages/registry/src/SchemaValidation.ts": "Authenticator Authorizer",
       "packages/security/src/login/Actor.ts": "Bans",
       // The answer says that the feature is off.
@@ -196,6 +183,7 @@ describe("calls", () => {
       "packages/admin/src/forwarding/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
       "packages/amqp/src/admin/import/transientNames.ts": "ClusterLook",
+      "packages/amqp/src/queue/StreamTopics.ts": "Metadata Controller",
       "packages/cluster/src/placement/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
       "packages/messaging/src/cluster/BrokerNodes.ts": "Metadata",

@@ -20,7 +20,7 @@ export const NodeDiagnostics = Schema.Struct({
   alarms: Schema.Array(Schema.Struct({ name: Schema.String, message: Schema.String })),
   /** Absent if the operating system sets no limit, or does not report it. */
   openFilesMax: Schema.optional(Schema.Number),
-  /** The memory budget of the process, and the memory that counts against it. Absent in releases before 0.10.0. */
+  /** The memory budget of the process, and the memory that counts against it. Absent if the process has no budget. */
   memory: Schema.optional(Schema.Struct({ budgetBytes: Schema.Number, usedBytes: Schema.Number })),
   dataDir: Schema.String,
   /** The file system of the data directory. Blocks that are reserved for root count as neither used nor free. */
@@ -37,8 +37,8 @@ export const NodeDiagnostics = Schema.Struct({
   topicsWithoutRetention: NameSample,
   /** Tenants in which a client may do everything that no ACL rule denies. */
   tenantsAllowingByDefault: NameSample,
-  /** Their rules and connectors may be waiting. Releases before 0.10.0 leave this out. */
-  tenantsWithMirrors: Schema.optional(Schema.Array(Schema.String)),
+  /** Their rules and connectors may be waiting. */
+  tenantsWithMirrors: Schema.Array(Schema.String),
   settings: Schema.Struct({
     "limits.connectionsMax": Schema.Number,
     "storage.engine": Schema.String,

@@ -14,8 +14,8 @@ export type UnavailablePartition = typeof UnavailablePartition.Type
 export const GroupSummary = Schema.Struct({
   tenant: Schema.String,
   group: Schema.String,
-  /** `consumer`: the protocol of KIP-848. Absent in the answers of releases before 0.6.0, which have only `classic`. */
-  type: Schema.optional(Schema.Literals(["classic", "consumer", "share"])),
+  /** `consumer`: the protocol of KIP-848. */
+  type: Schema.Literals(["classic", "consumer", "share"]),
   state: GroupStanding,
   members: Schema.Int,
   /** Records that it has not read, of all partitions that it has committed something of. */
@@ -34,8 +34,8 @@ export const GroupMember = Schema.Struct({
   clientId: Schema.String,
   address: Schema.String,
   /**
-   * The partitions that it reads. Absent for members that are not consumers, such as Kafka Connect workers, for members beyond the first 512 KiB of
-   * a classic group's assignments, and from releases up to 0.6.0.
+   * The partitions that it reads. Absent for members that are not consumers, such as Kafka Connect workers, and for members beyond the first 512 KiB of
+   * a classic group's assignments.
    */
   assignment: Schema.optional(Schema.Array(Schema.Struct({ topic: Schema.String, partitions: Schema.Array(Schema.Int) })))
 })

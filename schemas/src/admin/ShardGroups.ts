@@ -90,7 +90,7 @@ export const RemovalLoss = Schema.Struct({
   virtualHosts: Schema.Array(Schema.String),
   /** They would go on from one other replica, which may lack their newest writes. */
   reducedGroups: nodeIds,
-  /** The node is running, so its removal first moves this data to other nodes. Absent up to release 0.7.0. */
+  /** The node is running, so its removal first moves this data to other nodes. */
   movesFirst: Schema.optional(Schema.Boolean)
 })
 export type RemovalLoss = typeof RemovalLoss.Type

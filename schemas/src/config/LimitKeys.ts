@@ -6,7 +6,6 @@ import { integer } from "./Key.js"
 const rate = (doc: string, unit: string, fallback = 0) =>
   integer({ fallback, min: 0, max: 1_000_000_000, unit, doc: `${doc}. 0 means no limit.` })
 
-/** Releases before 0.8.0 had the default as a fixed limit. */
 const metadataCount = (doc: string, fallback: number, max: number, min = 1) =>
   integer({
     fallback,

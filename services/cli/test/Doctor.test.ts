@@ -32,6 +32,7 @@ const node = (nodeId: number): NodeDiagnostics => ({
   lastBackupAtMs: nowMs - dayMs,
   topicsWithoutRetention: none,
   tenantsAllowingByDefault: none,
+  tenantsWithMirrors: [],
   settings: defaults
 })
 

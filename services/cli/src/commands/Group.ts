@@ -35,7 +35,7 @@ const show = (asJson: boolean, group: GroupView) =>
     yield* record(false, group, [
       ["group", group.group],
       ["tenant", group.tenant],
-      ["type", group.type ?? "classic"],
+      ["type", group.type],
       ["state", group.state],
       ["generation", group.generation],
       ["protocol", group.protocol],

@@ -45,7 +45,7 @@ export const examine = (
     const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)
     const nodes = all.filter((one) => !isProcess(one))
     const processes = all.filter(isProcess)
-    const tenants = nodes.find(({ tenantsWithMirrors }) => tenantsWithMirrors)?.tenantsWithMirrors ?? []
+    const tenants = nodes[0]?.tenantsWithMirrors ?? []
     const waitingJobs = (yield* Effect.forEach(tenants, (tenant) => waitingJobsOf(target, tenant))).flat()
     return diagnose({ nodes, processes, cluster, compatibility, waitingJobs, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
   })

@@ -34,9 +34,9 @@ const Summary = ({ group }: { readonly group: GroupView }) => (
       ["State", group.state],
       ["Total lag", lagOf(group)],
       ["Members", number(group.members)],
-      ["Type", group.type ?? "classic"],
+      ["Type", group.type],
       ["Assignor", <Name key="assignor" text={group.protocol ?? ""} />],
-      [(group.type ?? "classic") === "classic" ? "Generation" : "Epoch", number(group.generation)]
+      [group.type === "classic" ? "Generation" : "Epoch", number(group.generation)]
     ]}
   />
 )
@@ -103,7 +103,7 @@ const List = () => {
       none="No groups found."
       columns={[
         { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
-        { head: "Type", cell: (each) => each.type ?? "classic" },
+        { head: "Type", cell: (each) => each.type },
         { head: "State", cell: (each) => each.state },
         { head: "Members", cell: (each) => each.members, right: true },
         { head: "Lag", cell: lagOf, right: true },
