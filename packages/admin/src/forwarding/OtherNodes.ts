@@ -344,7 +344,9 @@ export const make = (
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the ${homes?.noun}, does not answer`))
       }
-      if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : unserved())
+      // A connection belongs to a node, so an offline shard group cannot have it.
+      const isConnection = resource === "connections" || resource === "amqp-connections"
+      if (rest.length > 0 && !isTrial) return yield* found(asked, isConnection ? [] : unserved())
       const limit = Number(searchParams.get("limit") ?? list?.limit ?? 100)
       return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false, list)
     })
