@@ -19,10 +19,7 @@ const start = Effect.gen(function* () {
     Effect.suspend(() => (--missing === 0 ? allSubmitted.open : allSubmitted.await)).pipe(
       Effect.andThen(controller.submit(command))
     )
-  const node = Layer.provideMerge(
-    adminApi(),
-    AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: false })
-  )
+  const node = Layer.provideMerge(adminApi(), AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: false }))
   const nodes = yield* Effect.replicateEffect(Layer.build(node), 2).pipe(
     Effect.provide(Context.add(shared, Controller, { leadership: () => undefined, submit }))
   )
