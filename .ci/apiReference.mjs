@@ -43,7 +43,7 @@ const declarationsOf = (path) => {
   const own = all
     .filter(({ name }) => !bases.has(name))
     .map((one) => ({ ...one, code: one.code.replace(/(?<=extends )\w+_base/, baseType).replace(/(Error<"\w+")></, "$1, ") }))
-  const passedOn = Array.from(text.matchAll(/^export \{(.*)\} from "\.\/([\w/]+)\.js";$/gm), ([, names, file]) =>
+  const passedOn = Array.from(text.matchAll(/^export (?:type )?\{(.*)\} from "\.\/([\w/]+)\.js";$/gm), ([, names, file]) =>
     declarationsOf(join(path, "..", file)).map((one) => ({ ...one, isExported: names.split(/\W+/).includes(one.name) }))
   )
   return [...own, ...passedOn.flat()]

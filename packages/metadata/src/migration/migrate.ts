@@ -69,7 +69,7 @@ export const migrate = ({ controller, metadata, nodeId, peers }: MigrationParts)
     const others = [...(yield* metadata.sync).nodesById.values()].filter((node) => node.nodeId !== nodeId)
     const [running] = yield* Effect.filter(others, (node) => runsEarlierRelease(peers, node), { concurrency: "unbounded" })
     // The image is read within the term, so it has all steps of earlier leaders.
-    const leadership = controller.leadership?.()
+    const leadership = controller.leadership()
     const image = yield* metadata.sync
     if (!needsMigration(image)) return
     if (running !== undefined) return yield* new FullStopNeeded(levelOf(image), running)

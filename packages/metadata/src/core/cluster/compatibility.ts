@@ -3,7 +3,6 @@
  *
  * Invariant: only the operator ends the way back to the previous release. An upgrade, a migration, a restore and a recovery never do.
  */
-import { type ChangeName, changes } from "@effectmq/schemas/config/Compatibility"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import {
   compatibilityLevel,
@@ -26,8 +25,6 @@ export const levelOf = (image: Image): number => {
   if (record !== undefined) return JSON.parse(record.value).level
   return image.cluster === undefined ? newestLevel : unrecordedLevel(image)
 }
-
-export const hasChange = (image: Image, name: ChangeName): boolean => levelOf(image) >= changes[name].level
 
 /** The one gate: a format or a message that the previous release cannot read is used only once the operator has finished the upgrade. */
 export const isFinalized = (image: Image): boolean => levelOf(image) >= newestLevel
