@@ -17,7 +17,10 @@ import * as NodePublisher from "@effectmq/messaging/publisher/NodePublisher"
 import * as Rules from "@effectmq/rules/Rules"
 import * as SealedPayloads from "@effectmq/messaging/pipeline/SealedPayloads"
 import * as TopicPartitions from "@effectmq/topics/TopicPartitions"
+import type { Controller } from "@effectmq/metadata/Controller"
+import type { Metadata } from "@effectmq/metadata/Metadata"
 import * as Alarms from "@effectmq/metrics/Alarms"
+import type { Meters } from "@effectmq/metrics/Meters"
 import * as OtlpSpans from "@effectmq/metrics/tracing/OtlpSpans"
 import * as PacketTraces from "@effectmq/network/clients/PacketTraces"
 import { TcpCarrier } from "@effectmq/network/sockets/TcpCarrier"
@@ -25,6 +28,7 @@ import { version } from "@effectmq/schemas/Version"
 import * as ProcessMeters from "@effectmq/metrics/process/ProcessMeters"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -33,7 +37,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
+import type { Protocol } from "@effectmq/admin/Protocol"
 import * as Protocols from "@effectmq/admin/Protocols"
+import type * as Network from "@effectmq/network/Network"
 import * as AlarmRules from "./alarms/AlarmRules.js"
 import * as AuditParts from "./security/AuditParts.js"
 import * as ClusterAlarms from "./alarms/ClusterAlarms.js"
@@ -59,7 +65,7 @@ import * as SchemaValidation from "@effectmq/registry/SchemaValidation"
 import * as SchemaAdmin from "./protocols/SchemaAdmin.js"
 import * as Security from "./security/Security.js"
 import { ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
-import type { NodeError, NodeServices, Replaced, ServerError, ServerProtocol, ServerServices } from "./ServerTypes.js"
+import type { NodeError, NodeServices, ServerError, ServerServices } from "./ServerTypes.js"
 import { SharedStores } from "@effectmq/cluster/sharedStores/SharedStores"
 import * as StorageAlarms from "./alarms/StorageAlarms.js"
 import * as StorageAndMetadata from "./cluster/StorageAndMetadata.js"
@@ -130,7 +136,22 @@ const metadataLimits = (settings: Settings) => ({
   dedicatedGroupsPerNodeMax: settings["limits.dedicatedGroupsPerNodeMax"]
 })
 
-export type { Replaced, ServerProtocol }
+/**
+ * Interceptors, and parts that take the place of the server's own, which they may use: `Authenticator`, `Authorizer`, `Bans`,
+ * `FlappingDetector`, `Tenancy` and `TenantQuotas`. The server logs a warning for any other of its services that this Layer provides.
+ */
+export type Replaced = Layer.Layer<
+  never,
+  { readonly message: string },
+  Security.SecurityParts | Metadata | Controller | Meters | ShardEngines
+>
+
+/** A protocol that needs only services that the server provides. */
+export type ServerProtocol = Protocol<
+  never,
+  { readonly message: string },
+  Layer.Services<Replaced> | Alarms.Alarms | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
+>
 
 const common = (serverSettings: ServerSettingsService) =>
   Layer.mergeAll(

@@ -2,7 +2,7 @@ import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { automaticProcesses } from "../src/processes/ProcessPart.js"
-import { kafkaListenersOf, mayBeUnreachable } from "../src/protocols/ProcessProtocols.js"
+import { kafkaListenersOf, mayBeUnreachable } from "../src/presets/ProcessProtocols.js"
 
 const portsOf = (index: number, port: number, step = 100) =>
   kafkaListenersOf(index, settingsWith({ "kafka.processPortStep": step }), [

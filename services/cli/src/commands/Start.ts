@@ -51,7 +51,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     const serve = (more: RunOptions) =>
       Effect.mapError(run(ownOf(settings), { readAgain, ...more }), (error) => failed(error.message))
     if (part === undefined) return yield* serve({})
-    const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/protocols/ProcessProtocols"))
+    const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/presets/ProcessProtocols"))
     const running = serve({
       isQuiet: part.index > 1,
       protocols: protocolsOfProcess(part.index),

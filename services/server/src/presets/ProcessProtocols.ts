@@ -13,9 +13,9 @@ import type { AnyFurtherListenOptions } from "@effectmq/network/clients/ListenWh
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { allProtocols } from "./AllProtocols.js"
+import { allProtocols } from "../protocols/AllProtocols.js"
 import * as OtherProcesses from "../processes/OtherProcesses.js"
-import type { ServerProtocol } from "../ServerTypes.js"
+import type { ServerProtocol } from "../Server.js"
 
 const portMax = 65_535
 
