@@ -106,7 +106,10 @@ it.runIf(isFull && releases.every(hasRelease)).each(releases)(
     const nodes = cluster.nodeIds.map((nodeId) => cluster.node(nodeId))
     await Promise.all(nodes.map((node) => node.stop()))
     for (const node of nodes) node.bin = undefined
-    await Promise.all(nodes.map((node) => node.start({ "kafka.tcp.port": 0, "amqp.tcp.port": 0 })))
+    const start = (nodeId: number) => cluster.node(nodeId).start({ "kafka.tcp.port": 0, "amqp.tcp.port": 0 })
+    await Promise.all([1, 2].map(start))
+    await until(() => nodes.some(({ output }) => output.includes("wait for node 3")), "the late node is awaited", 90_000)
+    await start(3)
 
     for (const nodeId of cluster.nodeIds) {
       const other = (nodeId % 3) + 1

@@ -14,6 +14,7 @@ import {
   takeoverSummaries,
   topicCountsByEngine
 } from "@effectmq/metadata/core/image/topicSummaries"
+import { upgradeNeededToJoin } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -85,16 +86,24 @@ export const reconcileGroups = (rebuildAfterMs: number) => {
   )
 }
 
+/** The nodes that have not started since the migration of their cluster. Only they know which partitions they have stored. */
+const awaitedNodesOf = (image: Image): ReadonlyArray<number> =>
+  [...image.nodesById.values()]
+    .filter((node) => upgradeNeededToJoin(image, node) !== undefined && !image.groupsById.has(String(node.nodeId)))
+    .map(({ nodeId }) => nodeId)
+
 /** A loop of its own, since it may wait for an object store and failover must not. */
 export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf = (_: Image): number => claimMsMax) => {
   let settled: Image | undefined
   /** The topics whose partitions all have a group, as long as the groups and nodes are these. */
   let placed: (GroupTables & { readonly topics: WeakSet<Topic> }) | undefined
   let nodes = { names: "", sinceMs: 0 }
+  let toldNodes = ""
+  const isClaimTimeOver = (image: Image): boolean => performance.now() - nodes.sinceMs > claimMsOf(image)
   const haveAllClaimed = ({ memberIds, term }: Leadership, image: Image): boolean => {
     const names = String([term, ...Array.from(image.nodesById.values(), ({ nodeId, version }) => `${nodeId}@${version}`)])
     if (names !== nodes.names) nodes = { names, sinceMs: performance.now() }
-    if (performance.now() - nodes.sinceMs > claimMsOf(image)) return true
+    if (isClaimTimeOver(image)) return awaitedNodesOf(image).length === 0
     const isRegistered = (nodeId: number) => image.nodesById.has(String(nodeId))
     return memberIds.every(isRegistered) && !groupsOf(image).some(isImplicit) && reconcile(image).length === 0
   }
@@ -131,6 +140,12 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
         if (partitions.length > 0) yield* leader.submit({ ...place, ...(yield* stamp), partitions, sharedEngine: topic.engine })
       }
       if (!isWaiting) settled = image
+      const awaited = isWaiting && isClaimTimeOver(image) ? awaitedNodesOf(image).join(", ") : ""
+      if (awaited !== "" && awaited !== toldNodes)
+        yield* Effect.logWarning(
+          `some partitions wait for node ${awaited}, which may have their records: upgrade and start it, or remove it`
+        )
+      toldNodes = awaited
     })
   return asLeader(placeAll, summarize)
 }
