@@ -106,7 +106,7 @@ export const nothingTwice = (ledger: Ledger): Array<string> => {
   for (const [clientId, epochs] of byClient) {
     for (const [label, arrivals] of arrivalsByLabel(epochs.flatMap((epoch) => epoch.arrivals))) {
       const sent = ledger.sentByLabel.get(label) as Sent
-      if (sent.qos === 1) continue
+      if (sent.qos === 1 || sent.mayBeRepeated === true) continue
       const live = arrivals.filter(({ qos, retain }) => qos === sent.qos && !retain)
       if (live.length > 1) wrong.push(`${label} (QoS ${sent.qos}, ${sent.topic}) reached ${clientId} ${live.length} times`)
     }
@@ -128,7 +128,8 @@ export const groupsServedOnce = (ledger: Ledger): Array<string> => {
       }
     }
     for (const [label, clientIds] of clientIdsByLabel) {
-      if (clientIds.length > 1) wrong.push(`${label} reached ${group} ${clientIds.length} times: ${clientIds.join(", ")}`)
+      if (clientIds.length > 1 && ledger.sentByLabel.get(label)?.mayBeRepeated !== true)
+        wrong.push(`${label} reached ${group} ${clientIds.length} times: ${clientIds.join(", ")}`)
     }
   }
   return wrong

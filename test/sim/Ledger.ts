@@ -24,6 +24,8 @@ export interface Sent {
   ackedAt: number | undefined
   /** Its publisher lost its session before that was known. */
   abandoned: boolean
+  /** Its publisher has sent it again in a new session, because the CONNACK that reported the expiry of the old one was lost. */
+  mayBeRepeated?: boolean
 }
 
 export interface SubscriptionRecord {

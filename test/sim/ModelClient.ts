@@ -405,6 +405,7 @@ export class ModelClient {
     // The identifiers are in doubt only if such an unanswered connection really ended after the expiry.
     if (sessionPresent && this.lastGoneMs >= this.lostMs + expiryMs) {
       for (const messageId of this.incoming.keys()) this.incomingInDoubt.add(messageId)
+      for (const { released, sent } of this.outgoing.values()) if (!released) sent.mayBeRepeated = true
     }
   }
 
