@@ -54,7 +54,16 @@ const declarationsOf = (path) => {
       return declarationsOf(other).map((one) => ({ ...one, isExported: wanted.includes(one.name) }))
     }
   )
-  return [...own, ...passedOn.flat()]
+  // A file that is both imported and exported from would give its names twice.
+  return [
+    ...own,
+    ...new Map(
+      passedOn
+        .flat()
+        .toSorted((one, other) => one.isExported - other.isExported)
+        .map((one) => [one.name + one.code, one])
+    ).values()
+  ]
 }
 
 /** The supported exports, and the private types and the option types that they name. */

@@ -121,6 +121,7 @@ it("a setting of the node is not overridden, and a retired one causes a warning"
   })
   expect(await clients.api("GET", "config/amqp.queues.nackCountsAsFailure")).toMatchObject({ value: true })
   expect(broker.output).toMatch(/a setting is ignored: storage\.sharedTails.*retired/)
+  expect((await broker.command("config", "validate", ...broker.settingsFlags())).stdout).toMatch(/ignored: storage\.sharedTails/)
 })
 
 it("a composition on disk keeps the choice too", async () => {

@@ -3,6 +3,8 @@ import { previousLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { expect, it } from "vitest"
 import { levelOf, recordLevel } from "../src/core/cluster/compatibility.js"
+import { decide } from "../src/core/deciders/decide.js"
+import { limits } from "../src/core/limits.js"
 import { apply } from "../src/core/image/apply.js"
 import { emptyImage, type Image } from "../src/core/image/Image.js"
 import { migrationSteps } from "../src/migration/core/migrationSteps.js"
@@ -21,6 +23,8 @@ const connectors = {
   upserts: { ...postgres, upsertKeys: ["id"] },
   decodes: { ...postgres, columns: { at: "schema_decode('s', payload).at" } },
   lake: { type: "parquet", folder: "/lake" },
+  table: { type: "parquet", folder: "/lake", iceberg: { catalog: "http://127.0.0.1:1/", table: "a.b" } },
+  unclosed: { ...hook, body: `{"${"${topic}".repeat(60)}` },
   fed: hook,
   chained: { ...hook, topic: "bound" },
   keyed: { ...hook, topic: "keys" }
@@ -70,30 +74,35 @@ const pausedIn = (image: Image) =>
   valuesOf(image, "connector").flatMap(({ name, options }) => (options.isPaused === true ? name : []))
 
 it.each([
-  [1, "chained decodes fed fields keyed lake unquoted upserts"],
-  [2, "chained decodes fed fields lake upserts"],
-  [5, "decodes lake upserts"],
-  [6, ""],
+  [1, "chained decodes fed fields keyed lake table unquoted upserts"],
+  [2, "chained decodes fed fields lake table upserts"],
+  [5, "decodes lake table upserts"],
+  [6, "table"],
   [10, ""]
 ])("from level %i it pauses the connectors: %s", (level, names) => {
   const image = migrated(imageAt(level))
   expect(levelOf(image)).toBe(previousLevel)
   expect(pausedIn(image).join(" ")).toBe(names)
-  expect(valuesOf(image, "migration-note").flatMap(({ pausedConnector }) => pausedConnector ?? [])).toEqual(pausedIn(image))
+  expect(valuesOf(image, "migration-note").flatMap(({ paused }) => (paused?.kind === "connector" ? paused.name : []))).toEqual(
+    pausedIn(image)
+  )
 })
 
 it("it pauses a connector that wrote times as numbers by a retired setting", () => {
   expect(pausedIn(migrated(imageAt(10), "connectors.timestampsAsText"))).toEqual(["decodes"])
 })
 
-it("it changes nothing of a connector but the pause, and nothing of a rule", () => {
+it("it changes nothing of a connector or a rule but the pause, and pauses only rules that would delete keys", () => {
   const [before, image] = [imageAt(1), migrated(imageAt(1))]
   const withoutPause = valuesOf(image, "connector").map(({ options: { isPaused: _, ...options }, ...rest }) => ({
     ...rest,
     options
   }))
   expect(withoutPause).toEqual(valuesOf(before, "connector"))
-  expect(valuesOf(image, "rule")).toEqual(valuesOf(before, "rule"))
+  const deleting = ["first", "records"]
+  expect(valuesOf(image, "rule")).toEqual(
+    valuesOf(before, "rule").map((rule) => (deleting.includes(rule.name) ? { ...rule, isPaused: true } : rule))
+  )
 })
 
 it("it names the rules and topics whose readers get something else", () => {
@@ -113,6 +122,11 @@ it("it keeps a choice as a setting, unless the operator has given the setting a 
     [nack]: true
   })
   expect(settingsOf(migrated(imageAt(3)))).toEqual({})
+})
+
+it("a tenant at its limit of definitions does not stop it", () => {
+  const [image, full] = [imageAt(1), { ...limits, definitionsMax: 2 }]
+  for (const step of commandsFor(image)) expect(decide(image, step, undefined, full)._tag).toBe("Success")
 })
 
 it("after any of its steps, a new plan has exactly the remaining ones", () => {

@@ -2,6 +2,7 @@
  * `/api/v1/cluster/compatibility`: the cluster's compatibility level, and what raising it would change.
  */
 import * as Schema from "effect/Schema"
+import { PausedJob } from "../metadata/CompatibilityLevel.js"
 
 export const PendingChange = Schema.Struct({
   /** A stable name for scripts. */
@@ -18,8 +19,8 @@ export type PendingChange = typeof PendingChange.Type
 export const MigrationNote = Schema.Struct({
   tenant: Schema.String,
   text: Schema.String,
-  /** The connector that the migration has paused, if the note is about one. */
-  pausedConnector: Schema.optional(Schema.String)
+  /** The connector or rule that the migration has paused, if the note is about one. */
+  paused: Schema.optional(PausedJob)
 })
 export type MigrationNote = typeof MigrationNote.Type
 

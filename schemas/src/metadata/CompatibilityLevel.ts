@@ -18,9 +18,11 @@ export const compatibilityLevel = definitionKind("compatibility-level", Schema.S
 
 export const compatibilityLevelName = "cluster"
 
-/** What the migration wants the operator to look at. A tenant has one note for each paused connector, and a few others. */
+export const PausedJob = Schema.Struct({ kind: Schema.Literals(["connector", "rule"]), name: Schema.String })
+
+/** What the migration wants the operator to look at. A tenant has one note for each paused connector or rule, and a few others. */
 export const migrationNotes = definitionKind(
   "migration-note",
-  Schema.Struct({ text: Schema.String, pausedConnector: Schema.optional(Schema.String) }),
+  Schema.Struct({ text: Schema.String, paused: Schema.optional(PausedJob) }),
   { countMax: 100_000 }
 )

@@ -29,7 +29,7 @@ const command = <Tag extends string, Fields extends Schema.Struct.Fields>(tag: T
 
 const tenant = Schema.String
 const name = Schema.String
-/** If another topic has the name by now, the refusal is `UnknownTopic`. Leaders before 0.7.1 look at it only in `DeleteTopic`, and 0.6.0 ignores it. */
+/** If another topic has the name by now, the refusal is `UnknownTopic`. */
 const topicId = Schema.optional(Schema.Int)
 
 /**
@@ -45,10 +45,10 @@ export const Precondition = Schema.Struct({
 })
 export type Precondition = typeof Precondition.Type
 
-/** If one of these parts has changed, the refusal is an `InvalidField` for the field `expected`. Leaders before 0.7.1 ignore them. */
+/** If one of these parts has changed, the refusal is an `InvalidField` for the field `expected`. */
 const preconditions = Schema.optional(Schema.Array(Precondition))
 
-/** `release` is that of the node that creates the cluster, and selects the compatibility level. A leader before 0.7.1 ignores it. */
+/** `release` is that of the node that creates the cluster, and selects the compatibility level. */
 export const CreateCluster = command("CreateCluster", { clusterId: Schema.String, release: Schema.optional(Schema.String) })
 /** Registering a node again replaces what is known of it and ends its fencing; refused where it comes with another store. */
 export const RegisterNode = command("RegisterNode", {
@@ -70,7 +70,7 @@ export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota
 export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType, preconditions })
 /**
  * Refused while the tenant has topics, users or queues; its rules, bans and definitions go with it.
- * With `asVirtualHost`, its users, its queues and the topics of its streams go too. A leader before 0.9.0 ignores that field.
+ * With `asVirtualHost`, its users, its queues and the topics of its streams go too.
  */
 export const DeleteTenant = command("DeleteTenant", { tenant, asVirtualHost: Schema.optional(Schema.Boolean) })
 
@@ -112,7 +112,7 @@ export const ConfigureTopic = command("ConfigureTopic", {
   owners: Schema.optional(Schema.Array(Schema.Int)),
   /** The cluster mirror that asks. Only it may change the configs that a topic takes from its source. */
   mirrorId: Schema.optional(Schema.String),
-  /** The state that the change was computed from. If the topic differs, the refusal is an `InvalidField` for this field. Release 0.6.0 ignores it. */
+  /** The state that the change was computed from. If the topic differs, the refusal is an `InvalidField` for this field. */
   expected: Schema.optional(
     Schema.Struct({
       topicId: Schema.Int,
@@ -158,11 +158,10 @@ export const DeleteTopic = command("DeleteTopic", { tenant, name, topicId })
 export const PutUser = command("PutUser", {
   ...userFields,
   /**
-   * The password hash that the user must have, refused where it has another by now; null: there must be no such user. Leaders before
-   * 0.3.0 do not look at it.
+   * The password hash that the user must have, refused where it has another by now; null: there must be no such user.
    */
   replacing: Schema.optional(Schema.NullOr(Schema.String)),
-  /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. Leaders before 0.7.0 ignore it. */
+  /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. */
   withCopies: Schema.optional(Schema.Boolean),
   preconditions
 })
@@ -172,8 +171,7 @@ export const DeleteUser = command("DeleteUser", { tenant, name, preconditions })
 export const PutAcl = command("PutAcl", {
   ...AclRule.fields,
   /**
-   * The leader chooses the position: a new rule goes before or behind all others, and an existing rule stays where it is. Leaders before
-   * 0.7.1 use `position`.
+   * The leader chooses the position: a new rule goes before or behind all others, and an existing rule stays where it is.
    */
   placement: Schema.optional(Schema.Literals(["first", "last"])),
   preconditions
@@ -190,7 +188,7 @@ export const AccountStep = Schema.Union([
 ])
 export type AccountStep = typeof AccountStep.Type
 
-/** Changes users and ACL rules in the given order, all or none. Leaders before 0.7.1 do not know this command. */
+/** Changes users and ACL rules in the given order, all or none. */
 export const ChangeAccounts = command("ChangeAccounts", { steps: Schema.Array(AccountStep), preconditions })
 
 /** Makes the ban or replaces it whole; bans whose time has passed at `atMs` are cleared away. */
@@ -204,12 +202,12 @@ export const ChangeAmqp = command("ChangeAmqp", {
   deleted: Schema.Array(Schema.String),
   /**
    * The exchanges and queues that the change is meant for, each with its `amqpIdOf`. If one of them has been deleted or replaced, the command
-   * changes nothing. Leaders before 0.7.1 ignore this field.
+   * changes nothing.
    */
   expected: Schema.optional(Schema.Array(Schema.Struct({ key: Schema.String, id: Schema.String }))),
-  /** The shard group that decided on the change. The command is refused once that group has a later epoch. Leaders before 0.7.1 ignore this field. */
+  /** The shard group that decided on the change. The command is refused once that group has a later epoch. */
   decidedBy: Schema.optional(Schema.Struct({ groupId: Schema.Int, epoch: Schema.Int })),
-  /** The command is refused unless it deletes every definition whose key has this prefix. Leaders up to 0.8.3 ignore this field. */
+  /** The command is refused unless it deletes every definition whose key has this prefix. */
   emptiedPrefix: Schema.optional(Schema.String)
 })
 

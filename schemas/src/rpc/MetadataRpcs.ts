@@ -156,7 +156,7 @@ export const Identify = Rpc.make("Identify", {
     holdsLog: Schema.optional(Schema.Boolean),
     /** True: what is said here of the caller is what the leader knew since the call, as a majority confirmed. */
     isConfirmed: Schema.optional(Schema.Boolean),
-    /** Absent if the cluster is not encrypted, and up to release 0.6.0. */
+    /** Absent if the cluster is not encrypted. */
     keyDemand: Schema.optional(KeyDemand),
     /** The leader, if the caller is known with a store and every other node knows the call `RebuildStore`. */
     rebuildsFrom: Schema.optional(Member)
@@ -197,7 +197,7 @@ export const RebuildItem = Schema.Union([
 export type RebuildItem = typeof RebuildItem.Type
 
 /**
- * Called on the leader, since release 0.7.1, by a member that has lost its store and takes no part in Raft. The leader commits the change
+ * Called on the leader by a member that has lost its store and takes no part in Raft. The leader commits the change
  * to the new store, and sends a snapshot that includes this change. The caller may try again after `MetadataUnavailable`.
  */
 export const RebuildStore = Rpc.make("RebuildStore", {

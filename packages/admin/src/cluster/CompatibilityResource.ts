@@ -16,7 +16,6 @@ import {
   previousLevel,
   previousRelease
 } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import { connectors } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, badRequest, ofMetadata, ok } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
@@ -28,13 +27,13 @@ const endOfDowngrades: PendingChange = {
   defaults: []
 }
 
-/** The note on a paused connector stays until that connector is resumed or changed. The others stay until the upgrade is finished. */
+/** The note on a paused connector or rule stays until that job is resumed or changed. The others stay until the upgrade is finished. */
 const openNotesOf = (image: Image): ReadonlyArray<MigrationNote> =>
   Definitions.list(image, migrationNotes)
-    .filter(({ revision, tenant, value: { pausedConnector } }) =>
-      pausedConnector === undefined
+    .filter(({ revision, tenant, value: { paused } }) =>
+      paused === undefined
         ? !isFinalized(image)
-        : image.definitions.setOf(connectors.kind, tenant).byName.get(pausedConnector)?.revision === revision
+        : image.definitions.setOf(paused.kind, tenant).byName.get(paused.name)?.revision === revision
     )
     .map(({ tenant, value }) => ({ tenant, ...value }))
 

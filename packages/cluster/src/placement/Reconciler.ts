@@ -89,7 +89,10 @@ export const reconcileGroups = (rebuildAfterMs: number) => {
 /** The nodes that have not started since the migration of their cluster. Only they know which partitions they have stored. */
 const awaitedNodesOf = (image: Image): ReadonlyArray<number> =>
   [...image.nodesById.values()]
-    .filter((node) => upgradeNeededToJoin(image, node) !== undefined && !image.groupsById.has(String(node.nodeId)))
+    .filter(
+      (node) =>
+        node.isStoreless !== true && upgradeNeededToJoin(image, node) !== undefined && !image.groupsById.has(String(node.nodeId))
+    )
     .map(({ nodeId }) => nodeId)
 
 /** A loop of its own, since it may wait for an object store and failover must not. */

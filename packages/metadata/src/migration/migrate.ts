@@ -40,7 +40,8 @@ export class FullStopNeeded extends UpgradeNeeded {
       `A rolling upgrade starts from ${previousRelease} at level ${previousLevel}.`,
       `Either stop all nodes, install ${this.release} on each, and start them all, which migrates the data.`,
       `Or, from 0.6.0 on, install ${previousRelease} on this node and then on one node after the other,`,
-      `run "effectmq cluster compatibility raise", and then upgrade in the same way`
+      `run "effectmq cluster compatibility raise", and then upgrade in the same way.`,
+      `That command makes all the changes that it lists, and pauses no connector`
     ].join(" ")
   }
 }
@@ -52,7 +53,7 @@ const awaitsLeader = new MetadataUnavailable({
   message: "the leader has yet to migrate the data of an earlier release"
 })
 
-/** A node that does not answer counts as stopped. If it is only cut off, it is fenced, and stays so until it is upgraded. */
+/** A node that does not answer counts as stopped. If it is only slow or cut off, it is fenced, and stays so until it is upgraded. */
 const runsEarlierRelease = (peers: ClusterPeersService, { nodeId, rpcAddress }: Node): Effect.Effect<boolean> =>
   rpcAddress === undefined
     ? Effect.succeed(false)

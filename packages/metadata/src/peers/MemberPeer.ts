@@ -11,6 +11,7 @@ import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { version } from "@effectmq/schemas/Version"
+import { upgradeNeededToJoin } from "../core/cluster/compatibility.js"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
@@ -244,7 +245,8 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
         const status = raft.status()
         const known = view.image().nodesById.get(String(nodeId))
         const registered = known !== undefined && known.storeId === storeId
-        if (machine.leadsInTerm > 0 && registered) {
+        // An old node that the migration could not reach still runs. It counts as silent, so it is fenced.
+        if (machine.leadsInTerm > 0 && registered && upgradeNeededToJoin(view.image(), known) === undefined) {
           nodeLiveness.heard(nodeId, now)
           if (clockMs !== undefined) nodeLiveness.clockSays(nodeId, clockMs, now)
         }

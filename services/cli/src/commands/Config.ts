@@ -7,6 +7,7 @@ import { valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, keyNamed } from "@effectmq/schemas/config/Settings"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
+import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call, json, nodeOptions } from "../admin/AdminClient.js"
@@ -95,9 +96,14 @@ const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
 const validate = Command.make("validate", { ...settingsOptions, json }, (options) =>
   Effect.gen(function* () {
     const { startProblems } = yield* Effect.promise(() => import("@effectmq/server/settings/StartProblems"))
-    const problems = yield* startProblems(yield* loadSettings(options))
+    const resolved = yield* loadSettings(options)
+    const problems = yield* startProblems(resolved)
     if (problems.length > 0) return yield* Effect.fail(usage(problems.join("\n")))
-    yield* done(options.json, "The configuration is valid.", { valid: true })
+    const ignored = resolved.retired?.map(problemToString)
+    const text = ["The configuration is valid.", ...(ignored ?? []).map((problem) => `This setting is ignored: ${problem}`)].join(
+      "\n"
+    )
+    yield* done(options.json, text, { valid: true, ignored })
   })
 ).pipe(Command.withDescription("check the configuration file, environment and flags without starting a broker"))
 

@@ -204,13 +204,13 @@ export const compatibility: Check = {
   notes: ({ compatibility: status }) => status.pending.map(changeText),
   findings: ({ compatibility: status }) =>
     (status.migrationNotes ?? []).map((note) =>
-      note.pausedConnector === undefined
+      note.paused === undefined
         ? warning("migration-note", undefined, noteText(note), "This note ends with effectmq cluster compatibility raise.")
         : warning(
-            "migration-paused-connector",
+            "migration-paused-job",
             undefined,
             noteText(note),
-            `Check its target, and run effectmq connector resume ${note.pausedConnector} --tenant ${note.tenant} before retention deletes its backlog.`
+            `Check its target, and run effectmq ${note.paused.kind} resume ${note.paused.name} --tenant ${note.tenant} before retention deletes its backlog.`
           )
     )
 }

@@ -2,6 +2,7 @@
  * The command that writes and deletes definitions of one tenant: all or none, and only if its conditions hold.
  */
 import { DefinitionChanged, LimitReached, UnknownTenant } from "@effectmq/schemas/metadata/MetadataError"
+import { compatibilityLevel, migrationNotes } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { limitInForce, settingByLimit } from "../ConfiguredLimits.js"
@@ -56,6 +57,9 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
       events.push({ _tag: "DefinitionPut", tenant, kind, name, revision, value })
     }
   }
+
+  // A tenant at its limits must not keep its cluster from starting, or from finishing an upgrade.
+  if (writes.some(({ kind }) => kind === migrationNotes.kind || kind === compatibilityLevel.kind)) return done(...events)
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
   const sizeMax = shareOf(Math.floor(limitInForce("definitionsMax", configured) / 2), before.size - held.size)

@@ -1,11 +1,11 @@
 /**
- * Finds the connectors that the outputs of some rules can reach, also through other rules and through topics that are bound to MQTT.
+ * Finds the connectors that the outputs of some rules can reach, also through other rules, streams, and topics that are bound to MQTT.
  *
  * MQTT topics are compared by their first level only, and a placeholder matches every name. So the search is linear, and errs towards more.
  */
 import { type ConnectorOptions, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Rule, RuleAction } from "@effectmq/schemas/metadata/Rule"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 
 /** Where messages are written or read. The name `*` stands for any name. */
 type Place = readonly [kind: "mqtt" | "topic" | "queue" | "connector", name: string]
@@ -36,22 +36,35 @@ const sourcesOf = (sql: string): ReadonlyArray<Place> =>
     )
   )
 
+/** Such a rule keeps a position, so it misses nothing while it is paused. */
+export const readsOnlyTopics = ({ sql }: Rule): boolean => sourcesOf(sql).every(([kind]) => kind === "topic")
+
 export class Downstream {
   /** Each reader is listed under its place, and under the kind alone for a writer to any name. */
   readonly #readersByKey = new Map<string, Array<Reader>>()
+
+  constructor() {
+    // Any queue may be bound to amq.topic.
+    this.#add([["mqtt", "*"]], { writes: [["queue", "*"]] })
+  }
 
   addRule({ actions, sql }: Rule): void {
     this.#add(sourcesOf(sql), { writes: actions.flatMap(targetsOf) })
   }
 
-  addTopic({ mqttFilter, name }: Topic): void {
+  addTopic(topic: Topic): void {
+    const [{ mqttFilter, name }, stream] = [topic, streamOfTopic(topic)]
+    if (stream !== undefined) this.#add([placeOf("queue", stream)], { writes: [placeOf("topic", name)] })
     if (mqttFilter === undefined) return
     const places = [placeOf("mqtt", mqttFilter), placeOf("topic", name)]
     this.#add(places, { writes: places })
   }
 
   addConnector(connector: string, options: ConnectorOptions): void {
-    const [topic, queue] = [sentTopicOf(connector, options), options.type === "shovel" ? options.from?.queue : undefined]
+    const [topic, queue] = [
+      sentTopicOf(connector, options),
+      options.type === "shovel" && options.from?.url === undefined ? options.from?.queue : undefined
+    ]
     const places = [
       placeOf("connector", connector),
       topic !== undefined && placeOf("topic", topic),

@@ -19,12 +19,17 @@ export interface Earlier {
 const quotedJson = "text that is one JSON value is inserted into a JSON template as it is, unless its placeholder is in quotes"
 const textTimes = "the dates and times of schemas are written as ISO 8601 text, unless they are wrapped in int()"
 const logicalTypes = "a Protobuf wrapper or Struct is written as its content, and a date or time as text"
-const passedTombstones = "a tombstone is passed on, and deletes its key in a compacted topic or in a target"
+export const passedTombstones = "a tombstone is passed on, and deletes its key in a compacted topic or in a target"
 const deadTombstones = "a tombstone becomes a dead letter, unless the connector has --tombstones"
+const secondSpec = "the Iceberg table can get a second partition spec for scattered times"
 const deletedRows = "a tombstone deletes its row in PostgreSQL"
 
-const hasPlaceholderOutsideQuotes = (template: string): boolean =>
-  /^\s*[[{]/.test(template) && template.replace(/"(\$\{[^}]*\}|[^"\\]|\\.)*"/gs, "").includes("${")
+const hasPlaceholderOutsideQuotes = (template: string): boolean => {
+  if (!/^\s*[[{]/.test(template)) return false
+  let quotes = 0
+  const literals = template.split(/\$\{[^}]*\}/).slice(0, -1)
+  return literals.some((literal) => (quotes += literal.replace(/\\./g, "").split('"').length - 1) % 2 === 0)
+}
 
 /** Keys, headers and topics are templates too. */
 const hasJsonTemplate = (value: unknown): boolean =>
@@ -55,7 +60,7 @@ const ofType = (options: ConnectorOptions, { hasSchemas, level }: Earlier): Read
     case "postgres":
       return [level < 6 && options.upsertKeys !== undefined && deletedRows]
     case "parquet":
-      return [level < 6 && hasSchemas && logicalTypes]
+      return [level < 6 && hasSchemas && logicalTypes, level < 10 && options.iceberg !== undefined && secondSpec]
     default:
       return []
   }

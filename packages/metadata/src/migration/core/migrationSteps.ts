@@ -22,8 +22,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { levelOf } from "../../core/cluster/compatibility.js"
 import { type Image, nameKey } from "../../core/image/Image.js"
 import { activeMirrorOf, mirrorStateOf } from "../../core/image/MirroredTopics.js"
-import { changesOfConnector, changesOfRule, type Earlier } from "./changedOutputs.js"
-import { Downstream } from "./Downstream.js"
+import { changesOfConnector, changesOfRule, type Earlier, passedTombstones } from "./changedOutputs.js"
+import { Downstream, readsOnlyTopics } from "./Downstream.js"
 
 type Unstamped<Tag extends "SetConfig" | "ChangeDefinitions"> = Omit<CommandOf<Tag>, "commandId" | "atMs">
 
@@ -32,7 +32,7 @@ export type MigrationStep = Unstamped<"SetConfig"> | Unstamped<"ChangeDefinition
 interface Note {
   readonly name: string
   readonly text: string
-  /** The connector with its pause, which is written together with the note. */
+  /** The connector or rule with its pause, which is written together with the note. */
   readonly pause?: DefinitionWrite
 }
 
@@ -81,7 +81,13 @@ const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyAr
     }
     return [{ name: `connector/${name}`, text, pause }]
   })
-  // A rule keeps running, because a paused rule on MQTT filters would miss messages.
+  const deleting = changed.filter(({ reason, rule }) => reason === passedTombstones && readsOnlyTopics(rule))
+  const pausedRules = deleting.map(({ name, reason, rule }) => ({
+    name: `rule/${name}`,
+    text: `The rule ${name} is paused, and keeps its position. With this release, ${reason}.`,
+    pause: { kind: rules.kind, name, value: JSON.stringify({ ...rule, isPaused: true }) }
+  }))
+  // The other rules keep running, because a paused rule on MQTT filters would miss messages.
   const ofRules = changes.flatMap(({ names, reason }, index) =>
     noteOn(`rules/${index}`, names, `With this release, ${reason}. Check the readers of these rules`)
   )
@@ -92,7 +98,7 @@ const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyAr
     mirrors.filter(({ value }) => value.isPromoted !== true).map(({ name }) => name),
     "A rule or connector that a mirror's source has too now waits until the switch, and a rule that writes only topics of this site runs. Check the jobs behind these mirrors"
   )
-  return [...paused, ...ofRules, ...ofMirrors]
+  return [...pausedRules, ...paused, ...ofRules, ...ofMirrors]
 }
 
 const hasCodec = ({ settings }: Topic): boolean =>
@@ -135,7 +141,8 @@ const keptChoices = (image: Image, level: number) => [
   {
     applies: level < 3 && image.usersByName.size === 0,
     key: "auth.anonymousManagement",
-    effect: "anonymous Kafka and RocketMQ clients still cannot change or delete topics and groups"
+    effect:
+      "anonymous Kafka and RocketMQ clients still cannot change or delete topics and groups (release 0.10.0 ignores it, so add a user before you go back)"
   }
 ]
 
@@ -162,7 +169,11 @@ export function* migrationSteps(image: Image, configuredKeys: ReadonlySet<string
     notes
       .filter(({ name }) => !image.definitions.setOf(migrationNotes.kind, tenant).byName.has(name))
       .map(({ name, pause, text }) => {
-        const note = { kind: migrationNotes.kind, name, value: JSON.stringify({ text, pausedConnector: pause?.name }) }
+        const note = {
+          kind: migrationNotes.kind,
+          name,
+          value: JSON.stringify({ text, paused: pause && { kind: pause.kind, name: pause.name } })
+        }
         return change(tenant, pause === undefined ? [note] : [pause, note])
       })
 
