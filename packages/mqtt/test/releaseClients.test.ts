@@ -14,6 +14,7 @@ it("handles the last packets of a client whose queue is too long to move", async
   client.connection.saturated = true
   const publisher = world.connect("publisher")
   for (let messageId = 1; messageId <= 18; messageId++) publisher.publish("large", "x".repeat(500_000), { qos: 1, messageId })
+  publisher.send({ cmd: "disconnect" })
   expect(world.tenant.registry.get("slow")?.outbound.queue?.sizeBytes).toBeGreaterThan(8 * 1024 * 1024)
 
   // The departure defers all requests before it first waits for the messages that are under way.
