@@ -316,28 +316,28 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "[majorityOf(set.length) - 1]",
     replace: "[0]",
-    seed: 2
+    seed: 1
   },
   "a new owner waits for one answer too few": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "majorityOf(replicas.length) + 1",
     replace: "majorityOf(replicas.length)",
-    seed: 2
+    seed: 1
   },
   "a new owner opens although a replica is ahead": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "compareEnds(one.end, end) <= 0",
     replace: "true",
-    seed: 4
+    seed: 1
   },
   "a longer log of an older epoch wins": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "left.epoch - right.epoch || ",
     replace: "",
-    seed: 7
+    seed: 77
   },
   "a returning replica keeps what the owner does not have": {
     suite: "journal",
@@ -358,28 +358,28 @@ export const mutants = {
     path: "packages/journal/src/replica/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 4
+    seed: 15
   },
   "entries are applied before they are committed": {
     suite: "journal",
     path: "packages/journal/src/replica/Replica.ts",
     find: "Math.min(this.committed, this.synced), roundBytesMax",
     replace: "this.synced, roundBytesMax",
-    seed: 2
+    seed: 1
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
     path: "packages/journal/src/replica/prepareCopy.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 3
+    seed: 1
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 10
+    seed: 70
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/replica/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 11
+    seed: 7
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -419,7 +419,7 @@ export const mutants = {
     path: "packages/cluster/src/groups/PrimaryEpoch.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 12
+    seed: 8
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/groups/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 2
+    seed: 21
   }
 }
