@@ -63,6 +63,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
     const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
+    // This key needs a broker without users: see migration.test.ts.
+    const ofAnonymous = ["auth.anonymousManagement"]
     // These keys need more than a thousand subscribers or a slow shard group: see CrowdBacklog.test.ts and ForwardingLimits.test.ts.
     const ofBuffers = dynamic.filter((key) => /^mqtt\.(broadcast|forwarding)\./.test(key))
     // These keys need a broker with other settings: see Capacities.ts.
@@ -75,6 +77,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     expect(
       [
         ...world.shown,
+        ...ofAnonymous,
         ...ofBuffers,
         ...ofClusters,
         ...ofConnectors,
