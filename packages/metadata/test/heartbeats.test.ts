@@ -1,6 +1,7 @@
 /** Signs of life: whom the leader counts as heard of, and what a node makes of the answer. */
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, vi } from "vitest"
@@ -18,9 +19,11 @@ import { NodeLiveness } from "../src/liveness/NodeLiveness.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
 /** What a member answers to node 2, which it knows with store "s", and whether it counts it as heard of. */
-const heard = async (storeId: string | undefined, leadsInTerm: number) => {
+const heard = async (storeId: string | undefined, leadsInTerm: number, release = version) => {
   const view = new ImageView()
-  const nodesById = Table.empty<NodeState>().set("2", { nodeId: 2, storeId: "s", fencedAtMs: undefined } as unknown as NodeState)
+  const nodesById = Table.empty<NodeState>()
+    .set("1", { nodeId: 1, version } as unknown as NodeState)
+    .set("2", { nodeId: 2, version: release, storeId: "s", fencedAtMs: undefined } as unknown as NodeState)
   const image: Image = { ...emptyImage, nodesById, version: 1 }
   view.show({ before: emptyImage, after: image, events: undefined })
   const nodeLiveness = new NodeLiveness()
@@ -44,6 +47,10 @@ it("the leader counts a node as heard of where it comes with the store that it i
   expect(await heard("another", 3)).toEqual({ registered: false, isThere: false, isClockKnown: false })
   expect(await heard(undefined, 3)).toEqual({ registered: false, isThere: false, isClockKnown: false })
   expect(await heard("s", 0)).toEqual({ registered: true, isThere: false, isClockKnown: false })
+})
+
+it("the leader counts a node of a release that cannot join as silent", async () => {
+  expect(await heard("s", 3, "0.9.0")).toMatchObject({ registered: true, isThere: false })
 })
 
 /** What node 3 finds where node 1, which it takes for the leader, answers so. */
