@@ -41,7 +41,7 @@ describe("calls", () => {
     const call = /(?<![.\w$#]|async |private )(?!(?<=^ *)fetch\((\w+: |$))fetch\(/gm
     expect("await fetch(\nfetch(url)\n  fetch(a: A)\n  fetch(\nlog.fetch(a)".match(call)).toHaveLength(2)
     // These say why they need `node:http`.
-    const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|admin\/sendRequest)\.ts$/
+    const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|adminClient\/sendRequest)\.ts$/
     const others = product.filter(({ path }) => !ownClients.test(path))
     expect([
       ...callsOf(
@@ -228,7 +228,7 @@ describe("calls", () => {
     const servers = product.filter(
       ({ path }) => !/^packages\/admin\/src\/(http\/(handle|dispatch)|monitoring\/(Health|Scrape))\.ts$/.test(path)
     )
-    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/admin\/(AdminClient|sendRequest)\.ts)/.test(path))
+    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/adminClient\/(AdminClient|sendRequest)\.ts)/.test(path))
     const outsideTables = product.filter(({ path }) => !path.startsWith("schemas/src/admin/routes/"))
     expect([
       ...callsOf(outsideTables, /": (anybody|viewer|operator|administrator)\(/g, "declare it in schemas/src/admin/routes"),

@@ -32,6 +32,11 @@ it("the package effectmq exports the supported modules, and no others", () => {
 
 const manifests = paths.filter((path) => /(^|\/)package\.json$/.test(path)).map((path) => ({ path, ...JSON.parse(read(path)) }))
 
+it("no folder of the command has the name of a library, because the setup links the libraries into the command's dist", () => {
+  const libraries = new Set(paths.flatMap((path) => /^(?:packages\/|services\/)?(\w+)\/package\.json$/.exec(path)?.[1] ?? []))
+  expect(paths.filter((path) => libraries.has(/^services\/cli\/src\/(\w+)\//.exec(path)?.[1] ?? ""))).toEqual([])
+})
+
 it("only the package effectmq can be published", () => {
   expect(manifests.filter((manifest) => manifest.private !== true).map(({ path }) => path)).toEqual(["package.json"])
 })

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import { vi } from "vitest"
-import { call, receive } from "../src/admin/AdminClient.js"
+import { call, receive } from "../src/adminClient/AdminClient.js"
 
 const serving = (listener: RequestListener) =>
   Effect.acquireRelease(

@@ -7,7 +7,7 @@ import { PassThrough } from "node:stream"
 import { type RunningTestBroker, startTestBroker } from "@effectmq/server/TestBroker"
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
-import { receive } from "../src/mqtt/Receive.js"
+import { receive } from "../src/mqttClient/Receive.js"
 import { launch, outcomeOf, run } from "./cliProcess.js"
 
 let broker: RunningTestBroker

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { type AdminTarget, type CallInput, callAs, receive } from "../admin/AdminClient.js"
+import { type AdminTarget, type CallInput, callAs, receive } from "../adminClient/AdminClient.js"
 import { type CliFailure, failed } from "../CliFailure.js"
 
 export interface NodeArchive {

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
-import { type AdminTarget, callAs } from "../admin/AdminClient.js"
+import { type AdminTarget, callAs } from "../adminClient/AdminClient.js"
 import { type CommandInfo, findCommand, findOption, nameOf as commandNameOf } from "./CommandTree.js"
 
 const bash = `_effectmq() {

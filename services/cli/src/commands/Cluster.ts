@@ -3,7 +3,7 @@
  */
 import { yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
-import { perform } from "../admin/perform.js"
+import { perform } from "../adminClient/perform.js"
 import { balance, drain, groupsOf, groupsText, replicate } from "./ShardGroups.js"
 import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
 import { compatibility } from "./Compatibility.js"
@@ -16,7 +16,7 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { type AdminTarget, call, download, nodeOptions } from "../admin/AdminClient.js"
+import { type AdminTarget, call, download, nodeOptions } from "../adminClient/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import {
   firstPorts,

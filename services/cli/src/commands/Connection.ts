@@ -5,9 +5,9 @@ import process from "node:process"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../admin/AdminClient.js"
+import { adminOptions, call } from "../adminClient/AdminClient.js"
 import * as Flags from "../options/Flags.js"
-import { perform } from "../admin/perform.js"
+import { perform } from "../adminClient/perform.js"
 import { date, list } from "../output/Output.js"
 
 const contains = Flags.optionalText("contains", "only connections that contain this text")

@@ -4,7 +4,7 @@
 import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { type AdminTarget, call, nodeOptions } from "../admin/AdminClient.js"
+import { type AdminTarget, call, nodeOptions } from "../adminClient/AdminClient.js"
 import { failed } from "../CliFailure.js"
 import * as Flags from "../options/Flags.js"
 import { type Cell, done, json, line, table } from "../output/Output.js"

@@ -3,7 +3,7 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { adminOptions } from "../admin/AdminClient.js"
+import { adminOptions } from "../adminClient/AdminClient.js"
 import * as Flags from "../options/Flags.js"
 
 const { json: _, ...targetOptions } = adminOptions

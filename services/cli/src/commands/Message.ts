@@ -6,10 +6,10 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../admin/AdminClient.js"
+import { adminOptions, call } from "../adminClient/AdminClient.js"
 import { yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
-import { performConfirmed } from "../admin/perform.js"
+import { performConfirmed } from "../adminClient/perform.js"
 import { date, line, list, payloadOf, record } from "../output/Output.js"
 
 const limit = Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100))

@@ -12,8 +12,8 @@ import * as Stream from "effect/Stream"
 import type { IClientPublishOptions, MqttClient } from "mqtt"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 import * as Flags from "../options/Flags.js"
-import { connect, mqttOptions, readBytes, rejected } from "../mqtt/MqttClient.js"
-import { mqttReason } from "../mqtt/MqttReasons.js"
+import { connect, mqttOptions, readBytes, rejected } from "../mqttClient/MqttClient.js"
+import { mqttReason } from "../mqttClient/MqttReasons.js"
 import { seconds } from "../options/UnitOptions.js"
 
 type Properties = NonNullable<IClientPublishOptions["properties"]>

@@ -6,7 +6,7 @@ import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { formatSize } from "@effectmq/schemas/config/Units"
 import * as Effect from "effect/Effect"
-import { adminOptions, call } from "../admin/AdminClient.js"
+import { adminOptions, call } from "../adminClient/AdminClient.js"
 import * as Flags from "../options/Flags.js"
 import { type Cell, json, line, record, table } from "../output/Output.js"
 

@@ -4,7 +4,7 @@
 import * as Command from "effect/cli/Command"
 import { actionInWords } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
-import { adminOptions, call, unchecked } from "../admin/AdminClient.js"
+import { adminOptions, call, unchecked } from "../adminClient/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../options/Flags.js"
 import { done, json, line, list, payloadOf, record } from "../output/Output.js"

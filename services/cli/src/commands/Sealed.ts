@@ -5,9 +5,9 @@ import { sealedTargets } from "@effectmq/schemas/metadata/Sealing"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { adminOptions, call } from "../admin/AdminClient.js"
+import { adminOptions, call } from "../adminClient/AdminClient.js"
 import * as Flags from "../options/Flags.js"
-import { perform } from "../admin/perform.js"
+import { perform } from "../adminClient/perform.js"
 import { done, list } from "../output/Output.js"
 
 const destination = {

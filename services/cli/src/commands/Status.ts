@@ -3,7 +3,7 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { call, nodeOptions } from "../admin/AdminClient.js"
+import { call, nodeOptions } from "../adminClient/AdminClient.js"
 import { date, record } from "../output/Output.js"
 
 const authenticationText = {

@@ -4,7 +4,7 @@
 import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { type AdminTarget, call } from "../admin/AdminClient.js"
+import { type AdminTarget, call } from "../adminClient/AdminClient.js"
 import type { CliFailure } from "../CliFailure.js"
 import { diagnose, type Report } from "./diagnose.js"
 import type { CheckName, WaitingJob } from "./Finding.js"

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { isObject } from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import type { AdminTarget } from "../admin/AdminClient.js"
+import type { AdminTarget } from "../adminClient/AdminClient.js"
 import { type CliFailure, usage } from "../CliFailure.js"
 import type { Login } from "./login.js"
 

@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import { type AdminTarget, adminToken, call } from "../admin/AdminClient.js"
+import { type AdminTarget, adminToken, call } from "../adminClient/AdminClient.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 
 export interface LoginOptions extends AdminTarget {
