@@ -26,7 +26,7 @@ export const Append = Rpc.make("Append", {
     ...place,
     topicId,
     batches: Schema.Array(Schema.Uint8Array),
-    /** Rises with each call of the sender, whom the producer id of the batches names. */
+    /** It rises with each call of a sender. The producer id of the batches identifies the sender. */
     attempt: Schema.optional(Schema.Int),
     /** An earlier call may have appended the batches, at or after this offset. */
     repeatedFrom: Schema.optional(Schema.Int),

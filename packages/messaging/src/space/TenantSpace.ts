@@ -292,8 +292,8 @@ export class TenantSpace implements StreamReaders {
   }
 
   /**
-   * Writes the progress of durable groups and lets go of what nobody needs. Called every few seconds; does nothing before
-   * `restored`, when sessions and groups may still hold what is not known here.
+   * Writes the progress of durable groups and trims the records that no reader needs. It runs every few seconds, but not before
+   * `restored`, when sessions and groups may still hold records that are not known here.
    */
   get maintain(): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {

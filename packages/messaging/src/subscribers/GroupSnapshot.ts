@@ -19,6 +19,6 @@ export interface GroupPlace {
 export interface GroupSnapshot {
   /** By source the next offset to look at. */
   readonly positions: ReadonlyArray<number>
-  /** What was looked at and is not done, and what is begun though it has not been looked at. */
+  /** The messages that the group has read but not finished, and those whose delivery began before it read them. */
   readonly places: ReadonlyArray<GroupPlace>
 }

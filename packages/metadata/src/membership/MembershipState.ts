@@ -6,7 +6,7 @@
  *     others                              was one of them before   was taken out: it still runs, and its metadata stand still
  *     others                              never was                waits to be taken in
  *
- * What its log cannot say, since nobody sends it the entry any more, a member asks others for (membership/MembershipWatch).
+ * A removed member may never receive the entry that removes it, so it also asks the others (membership/MembershipWatch).
  *
  * Invariants
  * - A node that waits to be taken in for the first time was never taken out, although its log, which begins before it came, is one

@@ -1,5 +1,5 @@
 /**
- * What every node does after its start: creates the cluster if there is none, has older data migrated, and registers. It goes on until it is done, since a
+ * After its start, a node creates the cluster if there is none, waits for the migration of older data, and registers. It retries, since a
  * node may start while no majority is there.
  */
 import { newestLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"

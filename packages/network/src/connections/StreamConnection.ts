@@ -64,7 +64,7 @@ export class StreamConnection extends ConnectionOutput implements Connection {
   readonly localPort: number
   readonly localAddress: string | undefined
   readonly peerCertificate: PeerCertificate | undefined
-  /** Set by whoever accepts, before anything can be received. */
+  /** It is set when the connection is accepted, before any bytes are received. */
   handler!: ConnectionHandler
   /** The carrier's write callback, made when first needed. */
   sentCallback: ((error?: Error | null) => void) | undefined = undefined

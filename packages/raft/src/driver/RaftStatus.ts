@@ -27,7 +27,7 @@ export interface RaftStatus {
   readonly appliedIndex: number
   readonly snapshotIndex: number
   readonly membership: Membership
-  /** Of the entry, or the snapshot, that says so: it may not be committed yet. */
+  /** The index of the entry or snapshot that has this membership. It may not be committed yet. */
   readonly membershipIndex: number
   /** Only where this member leads. */
   readonly followers: ReadonlyArray<FollowerStatus>

@@ -1,7 +1,7 @@
 /**
  * The branches of a log as one run sees them, and their names in its target.
  *
- * Records that a mirror has copied are inherited: they lie in the branches of the same job at the mirror's source, and keep its names.
+ * Records that a mirror has copied are inherited: they belong to the branches of the same job at the mirror's source, and keep its names.
  * The log's own forks divide the later records.
  */
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"

@@ -16,7 +16,7 @@ export interface WaitingRequest {
 }
 
 export class Attachment {
-  /** `closed`: the queue goes on, but not for this user. */
+  /** `closed` means that the queue still exists, but this user can no longer reach it. */
   end: "deleted" | "closed" | undefined
   /** Its shard group has answered that it could not open the queue. */
   hasFailedToOpen = false

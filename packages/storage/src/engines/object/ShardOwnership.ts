@@ -88,7 +88,7 @@ export class ShardOwnership {
     return opening
   }
 
-  /** Makes the shard this owner's, whoever had it. */
+  /** Takes the shard over from its previous owner, if it had one. */
   private async claim(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
     for (;;) {
       const found = await readManifest(this.host.calls, id)
