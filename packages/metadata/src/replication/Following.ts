@@ -35,7 +35,8 @@ export interface FollowingParts {
 
 /** A source says where it stands every second. */
 const silentMsMax = 4_000
-const staleToldMax = 3
+/** While every source is stale, as during an election, each is left after this many positions. */
+const stalePositionsPerSource = 3
 const pauseMsMin = 50
 const pauseMsMax = 300
 const itemBytesMax = 256 * 1024
@@ -52,7 +53,8 @@ export class Following {
   /** The member that is followed now, once it has answered. */
   source: Member | undefined
   private failed = false
-  private staleTold = 0
+  /** The stale positions since the last fresh one, from all sources. */
+  private stalePositions = 0
   private next: number
 
   constructor(private readonly parts: FollowingParts) {
@@ -165,10 +167,8 @@ export class Following {
         return stopWith(`what it applied up to entry ${item.index} is not what node ${source.nodeId} applied`)
       }
       this.standing = item
-      // One that is cut off itself is left for another.
-      this.staleTold = item.stale ? this.staleTold + 1 : 0
-      if (this.staleTold >= staleToldMax && this.parts.sources().length > 1) {
-        this.staleTold = 0
+      this.stalePositions = item.stale ? this.stalePositions + 1 : 0
+      if (this.shouldLeaveStaleSource()) {
         return Effect.fail(new FollowRefused({ reason: "behind", message: "it knows no leader" }))
       }
       if (item.leaderId !== 0) leaders.heard(item)
@@ -186,6 +186,14 @@ export class Following {
     }
     this.show({ before, after: replica.image, events })
     return Effect.void
+  }
+
+  /** A source that is cut off or was removed makes this node stale too, so the other sources are tried without a delay. */
+  private shouldLeaveStaleSource(): boolean {
+    if (this.stalePositions === 0) return false
+    const othersCount = this.parts.sources().length - 1
+    if (othersCount < 1) return false
+    return this.stalePositions <= othersCount || (this.stalePositions - othersCount) % stalePositionsPerSource === 0
   }
 
   private show(change: Parameters<ImageView["show"]>[0]): void {
