@@ -172,7 +172,6 @@ export class GroupOverflow implements Overflow {
   }
 
   overfilled(member: Subscriber): void {
-    if (this.owner.remote === undefined) return
     this.backlogged = (this.backlogged ?? new Set()).add(member)
     this.look()
   }
@@ -189,13 +188,15 @@ export class GroupOverflow implements Overflow {
     else if (group.size === 0) {
       if (group.isDrained) this.checkLater()
     } else if (group.online && (this.backlogged !== undefined || group.hasLoggedBacklog)) {
-      if (owner.remote?.isConnected(this.key) === true) this.checkLater()
+      const hasOtherMembers = group.onlineCount > 1 || owner.remote?.isConnected(this.key) === true
+      if (hasOtherMembers) this.checkLater()
     }
   }
 
   private keptUp(): void {
+    // The member that has capacity need not be one of those for which messages wait.
+    if (this.backlogged !== undefined) this.checkLater()
     this.hadCapacity = true
-    this.backlogged = undefined
     this.quota = quotaMin
     this.passedCount = 0
     this.setStalled(false)
@@ -224,13 +225,29 @@ export class GroupOverflow implements Overflow {
     const { group, owner } = this
     if (owner.isDeparting) return
     if (group.size === 0) return owner.review(group)
-    if (this.hadCapacity || group.memberCapacity > 0) return this.look()
+    if (this.hadCapacity || group.memberCapacity > 0) {
+      this.passToIdleMembers()
+      return this.look()
+    }
+    if (owner.remote === undefined) return this.look()
     this.setStalled(true)
     const hasReceiver = owner.remote?.canTransfer(this.key, needs.liveBacklog) === true
     this.quota = hasReceiver ? Math.max(this.quota, 2 * this.passedCount) : Math.max(quotaMin, Math.floor(this.quota / 2))
     this.passedCount = 0
     if (hasReceiver) this.shedQueues()
     if (this.backlogged !== undefined || group.hasLoggedBacklog) group.pump()
+  }
+
+  /** Takes messages from the queues of full members for as long as another member in this shard group has capacity. */
+  private passToIdleMembers(): void {
+    const { backlogged, group } = this
+    for (const member of backlogged ?? []) {
+      let hasWaiting = member.capacity === 0
+      while (hasWaiting && group.memberCapacity > 0)
+        hasWaiting = (member.returnWaiting?.(group, Math.min(group.memberCapacity, shedPerCheckMax)) ?? 0) > 0
+      if (!hasWaiting) backlogged?.delete(member)
+    }
+    if (backlogged?.size === 0) this.backlogged = undefined
   }
 
   private shedQueues(): void {
