@@ -21,6 +21,7 @@ export const refusalReasons = [
   "proxy-header",
   "tls-handshake",
   "client-certificate",
+  "revocation-list",
   "websocket-request",
   "handshake-timeout",
   "handshakes-limit",

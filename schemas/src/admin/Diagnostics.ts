@@ -29,6 +29,17 @@ export const NodeDiagnostics = Schema.Struct({
   certificates: Schema.Array(
     Schema.Struct({ setting: Schema.String, file: Schema.String, expiresAtMs: Schema.NullOr(Schema.Number) })
   ),
+  /** A problem makes the listener refuse good client certificates. `expiresAtMs` is absent if no list will expire. */
+  revocationLists: Schema.optional(
+    Schema.Array(
+      Schema.Struct({
+        setting: Schema.String,
+        file: Schema.String,
+        problems: Schema.Array(Schema.String),
+        expiresAtMs: Schema.optional(Schema.Number)
+      })
+    )
+  ),
   authentication: AuthenticationMode,
   listeners: Schema.Array(Schema.Struct({ ...ListenerAddress.fields, isLoopback: Schema.Boolean, isEncrypted: Schema.Boolean })),
   /** When the node made the last backup that was complete and was downloaded to its end. */

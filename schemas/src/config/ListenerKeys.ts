@@ -1,7 +1,7 @@
 /**
  * The keys that the listeners of every protocol have.
  */
-import { oneOf, optionalText, secretText, textList } from "./Key.js"
+import { flag, oneOf, optionalText, secretText, textList } from "./Key.js"
 
 /** The protocols that have settings, by the first part of their keys. */
 export const protocolTitles = { mqtt: "MQTT", kafka: "Kafka", amqp: "AMQP", rocketmq: "RocketMQ" } as const
@@ -20,7 +20,7 @@ export const tlsKeys = <P extends ListenerProtocol>(protocol: P) =>
     "tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
     "tls.caFile": optionalText({ doc: "PEM file of the CAs that sign client certificates." }),
     "tls.crlFile": optionalText({
-      doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`. Revoked client certificates are refused. The file is read again when it changes.`
+      doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`. Revoked client certificates are refused, and their connections end. The file is read again when it changes.`
     }),
     "tls.clientCertificate": oneOf(["none", "optional", "required"], {
       fallback: "none",
@@ -37,5 +37,9 @@ export const proxyKeys = <P extends ListenerProtocol>(protocol: P) =>
     "proxy.trustedAddresses": textList({
       fallback: [],
       doc: "Addresses and networks of trusted proxies, for instance `10.0.0.0/8`."
+    }),
+    "proxy.namesCertificates": flag({
+      fallback: false,
+      doc: "Whether a trusted proxy that ends TLS may name the client's certificate in its v2 header. Every trusted address can then log in as any user."
     })
   })

@@ -117,6 +117,16 @@ describe("doctor", () => {
     ["certificates warning certificate-expiring", onNode3({ certificates: certificate(nowMs + dayMs) })],
     ["certificates error certificate-expired", onNode3({ certificates: certificate(nowMs - 1) })],
     ["certificates warning certificate-expired", onNode3({ certificates: certificate(nowMs - 1, "mqtt.tls.caFile") })],
+    [
+      "certificates error revocation-list-faulty",
+      onNode3({
+        revocationLists: [{ setting: "mqtt.tls.crlFile", file: "lists.pem", problems: ["there is no list of the root"] }]
+      })
+    ],
+    [
+      "certificates warning revocation-list-expiring",
+      onNode3({ revocationLists: [{ setting: "mqtt.tls.crlFile", file: "lists.pem", problems: [], expiresAtMs: nowMs + 1000 }] })
+    ],
     ["certificates error certificate-unreadable", onNode3({ certificates: certificate(null) })],
     ["listeners error anonymous-access", onNode3({ authentication: "anonymous" })],
     ["listeners warning no-authentication", onNode3({ authentication: "open" })],

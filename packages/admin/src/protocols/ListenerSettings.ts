@@ -25,7 +25,8 @@ export const tlsOptions = (protocol: ListenerProtocol, settings: Settings): TlsO
 
 export const proxyOptions = (protocol: ListenerProtocol, settings: Settings): ProxyProtocolOptions => ({
   mode: settings[`${protocol}.proxy.mode`],
-  trustedAddresses: settings[`${protocol}.proxy.trustedAddresses`]
+  trustedAddresses: settings[`${protocol}.proxy.trustedAddresses`],
+  namesCertificates: settings[`${protocol}.proxy.namesCertificates`]
 })
 
 export const connectionRate = (settings: Settings): ConnectionRate | undefined => {

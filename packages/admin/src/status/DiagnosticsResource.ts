@@ -6,9 +6,10 @@ import { resolve } from "node:path"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { isLoopback } from "@effectmq/network/sockets/Loopback"
-import { expiryOf } from "@effectmq/network/listeners/tls/TlsCertificates"
+import { expiryOf, listsReportOf } from "@effectmq/network/listeners/tls/TlsCertificates"
 import { type NameSample, NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
+import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
@@ -34,6 +35,16 @@ const certificatesOf = (settings: Settings) =>
   Effect.forEach(
     Object.entries(settings).filter(([key, file]) => /\.tls\.(cert|ca)File$/.test(key) && file !== undefined),
     ([setting, file]) => Effect.map(expiryOf(String(file)), (ms) => ({ setting, file: String(file), expiresAtMs: ms ?? null }))
+  )
+
+const revocationListsOf = (settings: Settings) =>
+  Effect.all(
+    listenerProtocols.flatMap((protocol) => {
+      const setting = `${protocol}.tls.crlFile` as const
+      const [authorities, file] = [settings[`${protocol}.tls.caFile`], settings[setting]]
+      if (authorities === undefined || file === undefined) return []
+      return [Effect.map(listsReportOf({ file: authorities }, { file }), (report) => ({ setting, file, ...report }))]
+    })
   )
 
 const isEncrypted = (listener: string, settings: Settings): boolean =>
@@ -81,6 +92,7 @@ export const handlers = [
       dataDir,
       disk: disk && { freeBytes: disk.freeBytes, usedBytes: disk.usedBytes ?? 0, isInMemory: disk.isInMemory === true },
       certificates: yield* certificatesOf(settings),
+      revocationLists: yield* revocationListsOf(settings),
       authentication: state.authentication(),
       listeners: state.listeners.map((listener) => ({
         ...listener,

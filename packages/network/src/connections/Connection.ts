@@ -21,8 +21,11 @@ export const anyTransportKindOf = (kind: TransportKind, isQuic: boolean | undefi
 
 export interface PeerCertificate {
   readonly commonName?: string | undefined
+  /** Its parts are in the order of the certificate. It is empty if a proxy has verified the certificate, and so is the fingerprint. */
   readonly subject: string
   readonly fingerprint256: string
+  /** The subject alternative names, as `X509Certificate.subjectAltName` gives them. */
+  readonly alternativeNames?: string | undefined
 }
 
 /** Why a connection ended, for logs, metrics and the protocol. */
@@ -37,6 +40,7 @@ export type CloseReason =
   | "protocol-error"
   | "drain"
   | "tls-error"
+  | "certificate-revoked"
   /** The protocol's handler threw: a bug of ours, logged with its stack; only this connection pays. */
   | "handler-fault"
 

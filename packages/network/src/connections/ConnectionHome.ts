@@ -40,6 +40,7 @@ export const closeReasons: ReadonlyArray<CloseReason> = [
   "protocol-error",
   "drain",
   "tls-error",
+  "certificate-revoked",
   "handler-fault"
 ]
 
@@ -245,7 +246,8 @@ export class ConnectionHome implements ConnectionHost {
     this.endAll((connection) => connection.destroy("drain"))
   }
 
-  private endAll(end: (connection: StreamConnection) => void): void {
+  /** Calls `end` for every connection, in steps. */
+  endAll(end: (connection: StreamConnection) => void): void {
     endInSteps(this.connections, end, (step) => this.flush.later(step))
   }
 

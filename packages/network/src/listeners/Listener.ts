@@ -16,7 +16,7 @@ import { ConnectionLimits } from "../ConnectionLimits.js"
 import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
 import { TokenBucket } from "../budgets/core/TokenBucket.js"
 import { requestsByConnection } from "./Inlet.js"
-import { AcceptGate } from "./AcceptGate.js"
+import { AcceptGate, type Arrival } from "./AcceptGate.js"
 import { Admission } from "./Admission.js"
 import { readCertificates } from "./tls/Certificates.js"
 import { chosenHandles } from "../sockets/chosenHandles.js"
@@ -27,13 +27,14 @@ import { makeProxyStage } from "./proxy/ProxyStage.js"
 import { type LogLine, RefusalLog } from "./RefusalLog.js"
 import { carrySocket } from "../sockets/SocketCarrier.js"
 import { socketFlush } from "../pacing/TickFlush.js"
+import { ClientTrust } from "./tls/ClientTrust.js"
 import { TlsStage } from "./tls/TlsStage.js"
 import { carryWebSocket } from "./websocket/WebSocketCarrier.js"
 import { WebSocketStage } from "./websocket/WebSocketStage.js"
 import { ListenError, type ListenErrorReason, listenErrorOf, listenPlace } from "./ListenError.js"
 import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type AnyListenOptions } from "./ListenOptions.js"
 import { type TicketSeedKeeper, TicketSeeds } from "./tls/TicketSeeds.js"
-import { whenChanged } from "./tls/TlsCertificates.js"
+import { logListProblems, whenChanged } from "./tls/TlsCertificates.js"
 import type { TlsOptions } from "./tls/TlsOptions.js"
 import { defaultWebSocketOptions, type WebSocketOptions } from "./websocket/WebSocketOptions.js"
 
@@ -77,14 +78,23 @@ const makeStages = (
   options: AnyListenOptions,
   home: ConnectionHome,
   context: SecureContextOptions | undefined,
-  seeds: TicketSeedKeeper
+  seeds: TicketSeedKeeper,
+  trust: ClientTrust | undefined
 ): { readonly first: Stage; readonly tls: TlsStage | undefined; readonly webSocket: WebSocketStage | undefined } => {
+  /** A handshake that began before a reload was verified with the former lists. */
+  const refusesRevoked = (arrival: Arrival): boolean => {
+    const isRevoked = trust?.isRevoked(arrival.certificate) === true
+    if (isRevoked) arrival.gate.refuse(arrival, "client-certificate", "CERT_REVOKED")
+    return isRevoked
+  }
   const carry: Stage = (socket, arrival) => {
+    if (refusesRevoked(arrival)) return
     arrival.gate.arrived(arrival)
     carrySocket(home, socket, arrival, arrival.certificate)
   }
   const webSocketStage = (ws: Partial<WebSocketOptions> | undefined): WebSocketStage =>
     new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, (socket, arrival, messageBytesMax, request) => {
+      if (refusesRevoked(arrival)) return
       arrival.gate.arrived(arrival)
       const connection = carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
       if (ws?.keepsRequest === true) requestsByConnection.set(connection, request)
@@ -147,7 +157,8 @@ export const listen = (
       },
       limits.memory
     )
-    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds))
+    const trust = certificates && new ClientTrust(certificates)
+    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds, trust))
 
     const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)
     const quic =
@@ -175,14 +186,31 @@ export const listen = (
       }),
       () => drain(server, connectionOptions.drainTimeoutMs)
     )
+    const replaceCertificates = (context: SecureContextOptions): void => {
+      tls?.replace(context)
+      if (trust?.replace(context) !== true) return
+      home.endAll((connection) => {
+        const { peerCertificate: certificate, remoteAddress: address } = connection
+        if (trust.isRevoked(certificate)) {
+          log("warning", "a client is disconnected, because its certificate was revoked", {
+            address,
+            subject: certificate?.subject ?? ""
+          })
+          connection.destroy("certificate-revoked")
+        } else if (trust.isInDoubt(certificate)) connection.destroy("closed-by-broker")
+      })
+    }
     const reloadCertificates =
       tls === undefined || tlsOptions === undefined
         ? Effect.void
         : Effect.tryPromise({
-            try: async () => tls.replace(await readCertificates(tlsOptions)),
+            try: async () => replaceCertificates(await readCertificates(tlsOptions)),
             catch: refused("certificate")
-          })
-    if (tlsOptions !== undefined) yield* whenChanged(tlsOptions, reloadCertificates)
+          }).pipe(Effect.andThen(logListProblems(tlsOptions)))
+    if (tlsOptions !== undefined) {
+      yield* logListProblems(tlsOptions)
+      yield* whenChanged(tlsOptions, reloadCertificates)
+    }
     const bound = server.boundAddress()
     const configure = (now: ListenerLimits) => {
       admission.configure(now.rate)

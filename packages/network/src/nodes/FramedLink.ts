@@ -32,6 +32,7 @@ const reasonTexts: Partial<Record<CloseReason, string>> = {
   "connect-timeout": "the handshake took too long",
   "output-overflow": "the other node is not reading",
   "tls-error": "TLS failed",
+  "certificate-revoked": "the other node's certificate is no longer trusted",
   "handler-fault": "the link's handler failed",
   drain: "the node stops"
 }

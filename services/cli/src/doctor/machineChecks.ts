@@ -126,6 +126,25 @@ export const clocks: Check = {
 
 const renewalMs = 30 * 86_400_000
 
+/** Lists often last only a week, so the warning comes much later than for a certificate. */
+const listRenewalMs = 86_400_000
+
+const listFindings = ({ nodeId, nowMs, revocationLists = [] }: NodeDiagnostics) =>
+  revocationLists.flatMap(({ expiresAtMs = Number.POSITIVE_INFINITY, file, problems, setting }) => {
+    const advice = "Put a current revocation list of every authority, including the root, into the file."
+    const findings = problems.map((problem) =>
+      error(
+        "revocation-list-faulty",
+        nodeId,
+        `Good client certificates are refused, because ${problem}: ${file} (${setting}).`,
+        advice
+      )
+    )
+    if (expiresAtMs - nowMs > listRenewalMs) return findings
+    const text = `A revocation list in ${file} (${setting}) expires in ${roughly(expiresAtMs - nowMs)}. Its authority's clients are refused from then on.`
+    return [...findings, warning("revocation-list-expiring", nodeId, text, advice)]
+  })
+
 export const certificates: Check = {
   passed: ({ nodes }) => {
     const remainingMs = nodes.flatMap((node) => node.certificates.map(({ expiresAtMs }) => (expiresAtMs ?? 0) - node.nowMs))
@@ -133,8 +152,9 @@ export const certificates: Check = {
       ? "No certificates are configured."
       : `The next certificate expires in ${roughly(Math.min(...remainingMs))}.`
   },
-  findings: ({ nodes }) =>
-    nodes.flatMap(({ certificates, nodeId, nowMs }) =>
+  findings: ({ nodes }) => [
+    ...nodes.flatMap(listFindings),
+    ...nodes.flatMap(({ certificates, nodeId, nowMs }) =>
       certificates.flatMap(({ expiresAtMs, file, setting }) => {
         if (expiresAtMs === null) {
           const advice = "Restore the file and let the broker's user read it. The node cannot restart without it."
@@ -151,4 +171,5 @@ export const certificates: Check = {
         return report("certificate-expired", nodeId, `${subject} expired ${roughly(nowMs - expiresAtMs)} ago.`, advice)
       })
     )
+  ]
 }

@@ -194,7 +194,8 @@ export abstract class ConnectionMachine
     this.stopExpiry?.()
     this.stopWaiting?.()
     this.parser.close()
-    this.left(this.endedBy ?? (reason === "idle-timeout" ? "keep-alive-timeout" : "connection-lost"), true)
+    const keepsWill = reason !== "certificate-revoked"
+    this.left(this.endedBy ?? (reason === "idle-timeout" ? "keep-alive-timeout" : "connection-lost"), keepsWill)
     this.state = "closing"
   }
 

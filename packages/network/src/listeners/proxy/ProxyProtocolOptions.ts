@@ -10,4 +10,6 @@ export interface ProxyProtocolOptions {
   readonly mode: "off" | "optional" | "required"
   /** Addresses and networks of the proxies: `10.0.0.0/8`, `::1`. Must not be empty unless `off`. */
   readonly trustedAddresses: ReadonlyArray<string>
+  /** Whether a version 2 header may name the common name of a client certificate that the proxy has verified. Default false. */
+  readonly namesCertificates?: boolean | undefined
 }

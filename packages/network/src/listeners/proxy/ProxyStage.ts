@@ -63,6 +63,8 @@ export const makeProxyStage = (options: ProxyProtocolOptions, next: Stage): Stag
         arrival.remoteAddress = clientAddress(header.source.address)
         arrival.remotePort = header.source.port
       }
+      if (options.namesCertificates === true && header.commonName !== undefined)
+        arrival.certificate = { commonName: header.commonName, subject: "", fingerprint256: "" }
       socket.pause()
       const rest = received.subarray(header.length)
       if (rest.length > 0) socket.unshift(rest)

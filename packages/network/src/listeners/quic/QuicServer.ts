@@ -17,7 +17,7 @@ import { type ConnectionHome, scanIntervalMs } from "../../connections/Connectio
 import { listenedTime } from "../../connections/listenedTime.js"
 import type { PortServer } from "../ListenerServer.js"
 import { carrySocket } from "../../sockets/SocketCarrier.js"
-import { describeCertificate } from "../tls/TlsStage.js"
+import { acceptCertificate } from "../tls/TlsStage.js"
 import type { Config, Header, Host } from "./Binding.js"
 import { connectionIdBytes, datagramBytesMax, isLongHeader, loadQuiche, pingAfterMs, serverConfig } from "./Quiche.js"
 import { QuicMemory } from "./QuicMemory.js"
@@ -173,13 +173,15 @@ export class QuicServer implements PortServer {
 
   private continueHandshake(stream: QuicStream, arrival: Arrival): void {
     if (stream.quic.isEstablished()) {
-      const [leaf] = stream.quic.peerCertChain() ?? []
+      const [leaf, ...issuers] = stream.quic.peerCertChain() ?? []
       if (leaf === undefined && this.options.tls.clientCertificate === "required") {
         this.gate.refuse(arrival, "client-certificate", "none presented")
         return
       }
       this.gate.arrived(arrival)
-      const { budget } = carrySocket(this.home, stream, arrival, leaf && describeCertificate(new X509Certificate(leaf)))
+      const parse = (der: Uint8Array) => new X509Certificate(der)
+      const certificate = leaf && acceptCertificate(parse(leaf), issuers.values().map(parse))
+      const { budget } = carrySocket(this.home, stream, arrival, certificate)
       stream.memory = new QuicMemory(budget, this.home.memoryBudgets, () =>
         Math.max(0, ...stream.quic.pathStats().map(({ cwnd }) => cwnd))
       )

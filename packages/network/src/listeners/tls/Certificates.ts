@@ -5,6 +5,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto"
 import { readFile, stat } from "node:fs/promises"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
 import { containsSecret } from "@effectmq/schemas/config/Redaction"
+import { checkRevocationLists, type RevocationListsReport } from "./checkRevocationLists.js"
 import type { PemSource, TlsOptions } from "./TlsOptions.js"
 
 const pemText = async (source: PemSource): Promise<string> => {
@@ -72,6 +73,10 @@ export const readExpiry = async (source: PemSource): Promise<number> => {
   if (certificates === null) throw new Error(`${nameOf(source)} has no certificate`)
   return Math.min(...certificates.map((pem) => Date.parse(new X509Certificate(pem).validTo)))
 }
+
+/** Rejects if a file cannot be read. */
+export const readListsReport = async (authorities: PemSource, lists: PemSource, nowMs: number): Promise<RevocationListsReport> =>
+  checkRevocationLists(await pemText(authorities), await pemText(lists), nowMs)
 
 export const readsFiles = (options: TlsOptions): boolean => sourcesOf(options).some((source) => "file" in source)
 

@@ -5,8 +5,9 @@ import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { SecureContextOptions } from "node:tls"
-import { certificatesVersion, readCertificates, readExpiry, readsFiles } from "./Certificates.js"
-import type { TlsOptions } from "./TlsOptions.js"
+import { certificatesVersion, readCertificates, readExpiry, readListsReport, readsFiles } from "./Certificates.js"
+import type { RevocationListsReport } from "./checkRevocationLists.js"
+import type { PemSource, TlsOptions } from "./TlsOptions.js"
 
 interface Failure {
   readonly message: string
@@ -38,6 +39,21 @@ export const whenChanged = (options: TlsOptions, reload: Effect.Effect<void, Fai
 /** When the first certificate of a PEM file expires, in wall-clock ms; undefined if the file cannot be read. */
 export const expiryOf = (file: string): Effect.Effect<number | undefined> =>
   Effect.promise(() => readExpiry({ file }).catch(() => undefined))
+
+export const listsReportOf = (authorities: PemSource, lists: PemSource): Effect.Effect<RevocationListsReport> =>
+  Effect.promise(() =>
+    readListsReport(authorities, lists, Date.now()).catch((error: Error) => ({
+      problems: [`the revocation lists cannot be checked: ${error.message}`],
+      expiresAtMs: undefined
+    }))
+  )
+
+export const logListProblems = ({ clientAuthorities, clientRevocations }: TlsOptions): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    if (clientAuthorities === undefined || clientRevocations === undefined) return
+    for (const problem of (yield* listsReportOf(clientAuthorities, clientRevocations)).problems)
+      yield* Effect.logError("good client certificates are refused", problem)
+  })
 
 /** The certificates now; `use` gets them again whenever they have changed, and by `reload`. */
 export const follow = (options: TlsOptions, use: (context: SecureContextOptions) => void) =>

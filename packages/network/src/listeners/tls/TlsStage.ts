@@ -12,6 +12,7 @@ import type { PeerCertificate } from "../../connections/Connection.js"
 import { TicketSeedKeeper } from "./TicketSeeds.js"
 import type { TlsOptions } from "./TlsOptions.js"
 import { type Arrival, arrivalOfSocket, shareArrival } from "../AcceptGate.js"
+import { rememberChain } from "./ClientTrust.js"
 import { HandshakeLine } from "./HandshakeLine.js"
 import type { Stage } from "../ListenerServer.js"
 import { resumptionOptions } from "./resumptionOptions.js"
@@ -33,8 +34,32 @@ export const describeCertificate = (certificate: X509Certificate): PeerCertifica
   const commonName = verbatimSubject.test(subject)
     ? names.find((name) => name.startsWith("CN="))?.slice("CN=".length)
     : [certificate.toLegacyObject().subject?.CN].flat()[0]
-  return { commonName, subject: names.join(","), fingerprint256: certificate.fingerprint256 }
+  const { fingerprint256, subjectAltName: alternativeNames } = certificate
+  return { commonName, subject: names.join(","), fingerprint256, ...(alternativeNames !== undefined && { alternativeNames }) }
 }
+
+/** A client may send any number of certificates. If a chain is longer, its client is verified again after each change of trust. */
+const chainLengthMax = 6
+
+/** Describes the verified certificate of one of our own listeners, whose `ClientTrust` can revoke it later. */
+export const acceptCertificate = (leaf: X509Certificate, issuers: Iterable<X509Certificate>): PeerCertificate => {
+  const described = describeCertificate(leaf)
+  const chain = [leaf, ...Iterator.from(issuers).take(chainLengthMax)]
+  rememberChain(
+    described,
+    chain.map(({ raw }) => raw)
+  )
+  return described
+}
+
+function* issuersOf({ issuerCertificate: issuer }: X509Certificate): Generator<X509Certificate> {
+  if (issuer === undefined) return
+  yield issuer
+  yield* issuersOf(issuer)
+}
+
+/** With these errors of OpenSSL, the listener's revocation lists are at fault and not the client. */
+const isListProblem = (problem: string): boolean => problem.includes("CRL")
 
 /** Why a presented certificate is refused. The verdict of a resumed session is that of its first handshake, so it may have expired since. */
 const problemOf = (socket: TLSSocket, certificate: X509Certificate, nowMs: number): string | undefined => {
@@ -88,11 +113,13 @@ export class TlsStage {
       const ifMissing = asks === "required" ? "none presented" : undefined
       const problem = presented === undefined ? ifMissing : problemOf(socket, presented, seeds.nowMs())
       if (problem !== undefined) {
-        arrival.gate.refuse(arrival, "client-certificate", problem)
+        if (!isListProblem(problem)) arrival.gate.refuse(arrival, "client-certificate", problem)
+        else arrival.gate.refuse(arrival, "revocation-list", `${problem}: every authority in the chain needs a current list`)
         return
       }
       shareArrival(socket, arrival)
-      arrival.certificate = presented && describeCertificate(presented)
+      // Behind a proxy that has named the client's certificate, the presented one is the proxy's own.
+      arrival.certificate ??= presented && acceptCertificate(presented, issuersOf(presented))
       next(socket, arrival)
     })
     this.server.on("tlsClientError", (error, socket) => {

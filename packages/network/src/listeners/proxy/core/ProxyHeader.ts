@@ -2,10 +2,10 @@
  * The header of the PROXY protocol, versions 1 (text) and 2 (binary): who the client of a proxy is.
  *
  * Version 2: 12 bytes signature, version and command (4 bits each), family and transport (4 bits each), u16 length of what
- * follows: addresses (source, destination, source port, destination port), then TLVs, which are skipped.
+ * follows: addresses (source, destination, source port, destination port), then TLVs, of which only the one about TLS is read.
  * Bounds: a line of version 1 has at most 107 bytes, the rest of version 2 at most `proxyHeaderRestBytesMax`.
  */
-import type { Buffer } from "node:buffer"
+import { type Buffer, isUtf8 } from "node:buffer"
 import { isIPv4, isIPv6 } from "node:net"
 
 export const proxyHeaderRestBytesMax = 4096
@@ -25,7 +25,13 @@ export type ProxyHeader =
   | { readonly kind: "absent" }
   | { readonly kind: "malformed"; readonly detail: string }
   /** `source` is undefined where the proxy speaks for itself (LOCAL), or does not know or may not say. */
-  | { readonly kind: "header"; readonly length: number; readonly source: ProxySource | undefined }
+  | {
+      readonly kind: "header"
+      readonly length: number
+      readonly source: ProxySource | undefined
+      /** The common name of a client certificate that the proxy has verified. */
+      readonly commonName?: string
+    }
 
 const incomplete: ProxyHeader = { kind: "incomplete" }
 const absent: ProxyHeader = { kind: "absent" }
@@ -91,6 +97,28 @@ const ipv6Text = (bytes: Buffer, at: number): string => {
   return runStart < 0 ? text(0, 8) : `${text(0, runStart)}::${text(runStart + runLength, 8)}`
 }
 
+/** The value of the first TLV of this type. A TLV that is cut short counts as absent. */
+const tlvOf = (tlvs: Buffer, type: number): Buffer | undefined => {
+  for (let at = 0; at + 3 <= tlvs.length;) {
+    const end = at + 3 + tlvs.readUInt16BE(at + 1)
+    if (tlvs[at] === type) return end <= tlvs.length ? tlvs.subarray(at + 3, end) : undefined
+    at = end
+  }
+  return undefined
+}
+
+const tlvTypes = { ssl: 0x20, commonName: 0x22 } as const
+const clientFlags = { usesTls: 0x01, hasCertificate: 0x06 } as const
+
+/** PP2_TYPE_SSL has a byte of flags, a u32 that is 0 if the certificate was verified, and TLVs of its own (PROXY protocol, 2.2.6). */
+const certificateIn = (tlvs: Buffer): { readonly commonName?: string } => {
+  const ssl = tlvOf(tlvs, tlvTypes.ssl)
+  if (ssl === undefined || ssl.length < 5 || ssl.readUInt32BE(1) !== 0) return {}
+  if ((ssl[0] & clientFlags.usesTls) === 0 || (ssl[0] & clientFlags.hasCertificate) === 0) return {}
+  const name = tlvOf(ssl.subarray(5), tlvTypes.commonName)
+  return name === undefined || name.length === 0 || !isUtf8(name) ? {} : { commonName: name.toString() }
+}
+
 const parseBinary = (bytes: Buffer): ProxyHeader => {
   if (bytes.length < 16) return incomplete
   const versionAndCommand = bytes[12] as number
@@ -107,11 +135,17 @@ const parseBinary = (bytes: Buffer): ProxyHeader => {
     case 0x11: {
       if (restLength < 12) return malformed("addresses cut short")
       const address = `${bytes[16]}.${bytes[17]}.${bytes[18]}.${bytes[19]}`
-      return { kind: "header", length, source: { address, port: bytes.readUInt16BE(24) } }
+      return {
+        kind: "header",
+        length,
+        source: { address, port: bytes.readUInt16BE(24) },
+        ...certificateIn(bytes.subarray(28, length))
+      }
     }
     case 0x21: {
       if (restLength < 36) return malformed("addresses cut short")
-      return { kind: "header", length, source: { address: ipv6Text(bytes, 16), port: bytes.readUInt16BE(48) } }
+      const source = { address: ipv6Text(bytes, 16), port: bytes.readUInt16BE(48) }
+      return { kind: "header", length, source, ...certificateIn(bytes.subarray(52, length)) }
     }
     case 0x31:
       return restLength < 216 ? malformed("addresses cut short") : { kind: "header", length, source: undefined }
