@@ -31,7 +31,8 @@ it("reads several hosts, and shows them without the secrets", () => {
 })
 
 it.each([
-  ["", "plain", "nothing"],
+  ["", "tls,plain", "nothing"],
+  ["sslmode=disable", "plain", "nothing"],
   ["sslmode=allow", "plain,tls", "nothing"],
   ["sslmode=prefer", "tls,plain", "nothing"],
   ["sslmode=no-verify", "tls", "nothing"],
@@ -71,6 +72,7 @@ it.each([
 })
 
 it.each([
+  ["", true],
   ["sslmode=prefer", true],
   ["sslmode=require", false],
   ["sslmode=prefer&channel_binding=require", false]
@@ -98,7 +100,7 @@ it("tries the next host if one accepts the login and then does not answer", asyn
     return `127.0.0.1:${(server.address() as AddressInfo).port}`
   }
   const [silent, refusing] = [await listen(authenticatedAndReady), await listen("E\0\0\0\x0bMfull\0\0")]
-  const url = `postgres://u:p@${silent},${refusing}/db?target_session_attrs=primary&connect_timeout=1`
+  const url = `postgres://u:p@${silent},${refusing}/db?sslmode=disable&target_session_attrs=primary&connect_timeout=1`
   const { close, ready } = dialPostgres(url, "c", () => undefined)
   onTestFinished(close)
   await expect(ready).rejects.toMatchObject({ message: `${silent}: no answer within 1 s; ${refusing}: full` })

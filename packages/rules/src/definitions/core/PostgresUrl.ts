@@ -110,7 +110,7 @@ const securityOf = (parameters: Parameters): Pick<PostgresUrl, "transports" | "t
   choiceOf(parameters, "gssencmode", ["disable", "prefer"])
   const hasAuthority = trustsSystem || ca !== undefined
   const needsTls = choiceOf(parameters, "ssl", ["true"]) !== undefined || hasAuthority || cert !== undefined || isDirect
-  const usual = needsTls ? "require" : channelBinding === "disable" ? "disable" : "prefer"
+  const usual = needsTls ? "require" : "prefer"
   const mode = choiceOf(parameters, "sslmode", Object.keys(transportsByMode) as Array<SslMode>) ?? usual
   const transports: PostgresUrl["transports"] = transportsByMode[mode]
   if ((cert === undefined) !== (key === undefined)) fail("sslcert and sslkey must be given together")
