@@ -70,6 +70,7 @@ export const documentation = (): string => {
     "",
     "The file must be encoded in UTF-8, and a JSON file can contain comments. In flags and environment variables, write lists and objects as JSON.",
     "A size or a duration can have [a unit](cli.md#durations-sizes-and-times), as in `1GiB` or `7d`. A number without a unit has the unit that the tables state.",
+    "A value can name environment variables as `${NAME}`, `${env:NAME}` or `${NAME:-DEFAULT}`, and `$${` stands for the characters `${`. A variable that is unset or empty is an error, and so are YAML tags such as `!secret`, and secrets such as `$NAME` or `{{ name }}`. A dynamic value cannot have placeholders.",
     "If a key is unknown or a value is invalid, the broker does not start. The error names the key, the value, its source and the expected values.",
     "In the file, a key without a value has its default. A security setting that is empty is an error in every source: this applies to the keys of authentication, the admin API, auditing, encryption, TLS, proxies, flapping, tenants and credentials, and to the address and the switch of each listener. The file may name such a key without a value only if the environment or a flag sets it.",
     "",

@@ -10,7 +10,7 @@ import { atStartReason } from "./AtStart.js"
 import { ConfigError } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
 import { valueOfText } from "./Key.js"
-import { keyNamed, type KeyName, mask, type Resolved, resolveOne, unknownKey } from "./Settings.js"
+import { keyNamed, type KeyName, mask, type Resolved, resolveOne, resolveWritten, unknownKey } from "./Settings.js"
 
 /** As metadata keeps it. */
 export type StoredValue = string | number | boolean
@@ -110,7 +110,9 @@ export const judgeChange = (
   after.delete(name)
   let kept: StoredValue | undefined
   if (value !== undefined) {
-    const result = judged(name, value)
+    const result = Result.flatMap(judged(name, value), (accepted) =>
+      resolveWritten(name as KeyName, { value: accepted, source: dynamicSource }, undefined)
+    )
     if (Result.isFailure(result)) return Result.fail(new ConfigError({ problems: [result.failure] }))
     kept = storedOf(result.success)
     after.set(name, kept)

@@ -13,6 +13,7 @@ import { judge, valueOfText } from "./Key.js"
 import type { Key } from "./Key.js"
 import { keys } from "./Keys.js"
 import { nearest } from "./Nearest.js"
+import { type Environment, resolvePlaceholders } from "./Placeholders.js"
 import type { KeyName, Resolved, Settings } from "./Resolved.js"
 import { retiredKeys } from "./retiredKeys.js"
 import { isSecurityKey } from "./SecurityKeys.js"
@@ -181,6 +182,23 @@ export const resolveOne = (name: KeyName, value: unknown, source: Source): Resul
   }))
 }
 
+/** The same for a value that may contain placeholders. Without an environment, they are refused. */
+export const resolveWritten = (
+  name: KeyName,
+  { source, value }: Given,
+  environment: Environment | undefined
+): Result.Result<unknown, ConfigProblem> => {
+  const definition = keys[name] as Key<unknown>
+  const resolved = resolvePlaceholders(value, { name, isSecret: definition.secret, environment })
+  if (Result.isFailure(resolved)) {
+    const shown = definition.secret || isMisplacedSecret(name, value) ? mask : value
+    return Result.fail({ key: name, source, value: shown, expected: resolved.failure, suggestion: undefined })
+  }
+  // A variable holds text, also for a number or a list.
+  const text = resolved.success
+  return resolveOne(name, typeof text === "string" && text !== value ? valueOfText(definition, text) : text, source)
+}
+
 export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigError> => {
   const problems: Array<ConfigProblem> = []
   // A wrong value is reported even where a stronger source hides it.
@@ -199,9 +217,9 @@ export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigErr
       const given = layer.get(name)
       if (given === undefined) continue
       // A file may name a secret without a value and leave that to the environment or a flag. The default does not apply then.
-      const isPlaceholder = given.value === null && given.source.kind === "file"
-      if (isPlaceholder && layers.slice(at + 1).some((stronger) => stronger.has(name))) continue
-      const judged = resolveOne(name, given.value, given.source)
+      const isLeftOpen = given.value === null && given.source.kind === "file"
+      if (isLeftOpen && layers.slice(at + 1).some((stronger) => stronger.has(name))) continue
+      const judged = resolveWritten(name, given, input.environment ?? {})
       if (Result.isFailure(judged)) problems.push(judged.failure)
       else {
         settings[name] = judged.success

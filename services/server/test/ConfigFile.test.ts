@@ -25,6 +25,15 @@ it.effect("reads YAML and JSON under environment and flags", () =>
   })
 )
 
+it.effect("resolves a variable, and refuses a tag instead of taking its argument as the value", () =>
+  Effect.gen(function* () {
+    expect((yield* withFile(`admin.token: t-\${EFFECTMQ_NODE_ID}`)).settings["admin.token"]).toBe("t-2")
+    const { message } = yield* Effect.flip(withFile("admin:\n  token: !secret sesame\n"))
+    expect(message).toContain("YAML tag at line 2")
+    expect(message).not.toContain("sesame")
+  })
+)
+
 it.effect("does not quote a file that it cannot parse", () =>
   Effect.gen(function* () {
     const { message } = yield* Effect.flip(withFile("node.id: 1\nadmin.token: sesame: 1\n"))

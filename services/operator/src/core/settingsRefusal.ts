@@ -51,9 +51,12 @@ const problemsOf = ({ args = [], env = [], envFrom = [] }: Container, member: Me
     EFFECTMQ_CLUSTER_NODES: `${votes(member.pool) ? member.id : member.id + 1}@voter:${rpcPort}`
   }
   const flags = args.filter((_, at) => args[at - 1] === "--set").map((flag) => flag.replaceAll("$$", "$"))
-  const resolved = resolve({ environment, flags })
-  if (Result.isSuccess(resolved)) return []
   const mayHideAnything = envFrom.length > 0 || env.some(({ name }) => name === "EFFECTMQ_CONFIG")
+  const namesHiddenVariable = (flag: string) =>
+    flag.includes("${") && (envFrom.length > 0 || hidden.some(({ name }) => flag.includes(name)))
+  hiddenKeys.push(...flags.filter(namesHiddenVariable).map((flag) => flag.slice(0, flag.indexOf("="))))
+  const resolved = resolve({ environment, flags: flags.filter((flag) => !namesHiddenVariable(flag)) })
+  if (Result.isSuccess(resolved)) return []
   const sectionOf = (key: string) => key.split(".").slice(0, 2).join(".")
   return resolved.failure.problems.filter(({ expected, key, value }) => {
     const definition = keyNamed(key)
