@@ -33,6 +33,9 @@ const secretsOf = (cluster: ClusterResource) =>
     Effect.all({ secret: get("Secret", secretName(cluster)), tokens: get("Secret", tokensName(cluster)) })
   )
 
+const connect = (pods: ReadonlyArray<Pod>, secrets: Effect.Success<ReturnType<typeof secretsOf>>) =>
+  Effect.flatMap(Kubernetes, ({ get }) => Effect.result(ClusterAdmin.connect(pods, secrets, (name) => get("Secret", name))))
+
 const callOf = (admin: Result.Result<ClusterAdmin.ClusterAdmin, RequestFailed>): ClusterAdmin.AdminCall =>
   Result.isSuccess(admin) ? admin.success.call : () => Effect.fail(admin.failure)
 
@@ -57,7 +60,7 @@ const clusterPass = (name: string) =>
     const otherClaims = claims.filter((claim) => !isOwn(claim)).map(({ metadata }) => metadata.name)
     const secrets = yield* secretsOf(cluster)
     const pods = listed.filter(({ kind }) => kind === "Pod")
-    const admin = yield* Effect.result(ClusterAdmin.connect(pods, secrets))
+    const admin = yield* connect(pods, secrets)
     const soundIds = yield* ClusterAdmin.soundIdsOf(pods)
     const objects = [...listed, ...claims.filter(isOwn), ...Object.values(secrets).filter((secret) => secret !== undefined)]
     const seen = Result.isSuccess(admin) ? { live: admin.success.live } : { live: undefined, unreachable: admin.failure.message }
@@ -98,7 +101,7 @@ const declarations = Effect.gen(function* () {
       if (cluster === undefined)
         return { hasCluster: false, call: callOf(Result.fail(new RequestFailed({ status: 0, message: "no cluster" }))) }
       const [pods, secrets] = [yield* kubernetes.list<Pod>("Pod", selectorOf(cluster)), yield* secretsOf(cluster)]
-      return { hasCluster: true, call: callOf(yield* Effect.result(ClusterAdmin.connect(pods, secrets))) }
+      return { hasCluster: true, call: callOf(yield* connect(pods, secrets)) }
     })
 
   const pass = Effect.gen(function* () {

@@ -8,11 +8,11 @@ import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { tokenOfPod } from "../core/AdminTokens.js"
-import { adminPort } from "../core/Names.js"
 import { isDeleted, isReady, type KubeObject, type Pod } from "../core/Objects.js"
 import type { Live } from "../core/Observed.js"
 import { labelNames } from "../core/Roster.js"
 import { type AdminRequest, adminRequest } from "../core/Step.js"
+import { adminEndpoint, plainUrlOf, type SecretReader } from "./adminEndpoint.js"
 import { orMissing, RequestFailed, requestJson, withAnswerLimit } from "./Http.js"
 
 export type AdminCall = (request: AdminRequest) => Effect.Effect<unknown, RequestFailed>
@@ -32,11 +32,6 @@ const unusable = (message: string) => new RequestFailed({ status: 0, message })
 const idOf = ({ metadata }: Pod) => Number(metadata.labels?.[labelNames.node])
 const isRunning = (pod: Pod) => pod.status?.podIP !== undefined && !isDeleted(pod)
 
-const adminUrlOf = ({ status }: Pod): string => {
-  const ip = status?.podIP ?? ""
-  return `http://${ip.includes(":") ? `[${ip}]` : ip}:${adminPort}`
-}
-
 const Health = Schema.Struct({
   fault: Schema.optional(Schema.String),
   degraded: Schema.optional(Schema.String),
@@ -48,7 +43,7 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
   Effect.gen(function* () {
     const client = yield* HttpClient
     const isSound = (pod: Pod) =>
-      client.get(`${adminUrlOf(pod)}/health/ready`).pipe(
+      client.get(`${plainUrlOf(pod)}/health/ready`).pipe(
         Effect.flatMap((response) => response.json),
         withAnswerLimit,
         Effect.flatMap(Schema.decodeUnknownEffect(Health)),
@@ -64,18 +59,15 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
 
 type StatusRoute = "GET /cluster" | "GET /cluster/groups"
 
-const through = (pod: Pod, token: string) =>
+const through = (pod: Pod, token: string, readSecret: SecretReader) =>
   Effect.gen(function* () {
-    const client = yield* HttpClient
+    const endpoint = yield* adminEndpoint(pod, readSecret)
     const call: AdminCall = ({ body, mayBeMissing, method, path }) => {
-      const url = `${adminUrlOf(pod)}/api/v1${path}`
-      const sent = requestJson(client, {
-        method,
-        url,
-        token,
-        body,
-        timeoutMs: method === "GET" ? readTimeoutMs : changeTimeoutMs
-      })
+      const url = `${endpoint.url}/api/v1${path}`
+      const timeoutMs = method === "GET" ? readTimeoutMs : changeTimeoutMs
+      const sent = Effect.scoped(
+        Effect.flatMap(endpoint.client, (client) => requestJson(client, { method, url, token, body, timeoutMs }))
+      )
       return mayBeMissing === true ? orMissing(sent) : sent
     }
     const read = <Name extends StatusRoute, I>(route: Name, schema: Schema.Codec<AnswerOf<Name>, I>) => {
@@ -95,7 +87,8 @@ const through = (pod: Pod, token: string) =>
 /** Ready pods are asked first, and among them the lowest numbers, which leave last. */
 export const connect = (
   pods: ReadonlyArray<Pod>,
-  { secret, tokens }: { readonly secret: KubeObject | undefined; readonly tokens: KubeObject | undefined }
+  { secret, tokens }: { readonly secret: KubeObject | undefined; readonly tokens: KubeObject | undefined },
+  readSecret: SecretReader
 ): Effect.Effect<ClusterAdmin, RequestFailed, HttpClient> => {
   const running = pods
     .filter(isRunning)
@@ -103,7 +96,7 @@ export const connect = (
   if (running.length === 0) return Effect.fail(unusable("no pod runs"))
   const ask = (pod: Pod) => {
     const token = tokenOfPod(pod, secret, tokens)
-    return token === undefined ? Effect.fail(unusable("the cluster's Secret has no adminToken")) : through(pod, token)
+    return token === undefined ? Effect.fail(unusable("the cluster's Secret has no adminToken")) : through(pod, token, readSecret)
   }
   return Effect.firstSuccessOf(running.slice(0, podsAskedMax).map(ask))
 }

@@ -87,7 +87,7 @@ export interface BrokerSettings {
   readonly stopTimeoutSeconds: number
 }
 
-const isLoopback = (host: unknown): boolean => /^(localhost$|::1$|127\.)/.test(String(host))
+export const isLoopback = (host: unknown): boolean => /^(localhost$|::1$|127\.)/.test(String(host))
 
 const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings => {
   const flags: Record<string, string> = Object.fromEntries(configEntries(spec.config))

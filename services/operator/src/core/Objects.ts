@@ -92,7 +92,11 @@ export interface PodTemplate {
 type ReportedConditions = ReadonlyArray<{ readonly type: string; readonly status: string; readonly message?: string }>
 
 export interface Pod extends KubeObject {
-  readonly spec?: { readonly nodeName?: string }
+  readonly spec?: {
+    readonly nodeName?: string
+    readonly containers?: ReadonlyArray<Container>
+    readonly volumes?: ReadonlyArray<{ readonly name: string; readonly secret?: { readonly secretName: string } }>
+  }
   readonly status?: {
     readonly podIP?: string
     readonly conditions?: ReportedConditions
