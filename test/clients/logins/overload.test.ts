@@ -68,6 +68,15 @@ it("tells the clients of each protocol to try again, and not that their password
   await Promise.all([logIn("late"), amqp("late", "right"), admin.connect()])
 }, 60_000)
 
+it("does not reveal under overload that an AMQP user name is known", async () => {
+  const { amqp, api, finish } = await overloaded(0)
+  await api("PUT", "users/known", { password: "right" })
+  await expect(amqp("unknown", "wrong")).rejects.toThrow(/320.*too many clients are logging in/)
+  await expect(amqp("known", "wrong")).rejects.toThrow(/320.*too many clients are logging in/)
+  await amqp("known", "right")
+  await finish()
+}, 60_000)
+
 it("tells an AMQP client to try again if its new secret cannot be checked", async () => {
   const { amqp, overload } = await withSlowService(0, "/user")
   const connection = await amqp("ann", "right")

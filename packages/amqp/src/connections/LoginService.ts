@@ -46,6 +46,12 @@ export interface LoginParts extends LoginPorts {
 /** A refused login is answered late, and as late whatever was wrong. */
 const refusedDelayMs = 1000
 
+/**
+ * The user name decides in which tenant's queue a login waits. If only the logins of a crowded queue were turned away, the answer would reveal
+ * that a name belongs to another tenant. So for this time after a login was turned away, wrong passwords get the same answer.
+ */
+const overloadLingersMs = 10_000
+
 /** A password is checked in each tenant that has the user. Where more have it, it is checked at `open`, in the one that is asked for. */
 const triedTenantsMax = 3
 
@@ -78,6 +84,8 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
   const run = Effect.runForkWith(services)
   const login = new Login(parts)
   const users = new UserUsage((name) => parts.definitions.userLimits(name))
+
+  let overloadedUntilMs = 0
 
   const authenticate = (tenant: string, request: LoginRequest): Checked => {
     const { address, certificateCommonName, clientId, password, username } = request
@@ -271,6 +279,10 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void => {
       const known = request.username === undefined ? [] : parts.definitions.tenantsOfUser(request.username)
       if (known.length > triedTenantsMax) return done(checkedAtOpen(request))
+      const refuse = Effect.delay(
+        Effect.sync(() => done(undefined, performance.now() < overloadedUntilMs)),
+        refusedDelayMs
+      )
       const answer = Effect.flatMap(find(request, known), (found) => {
         if (Option.isNone(found)) {
           noteRefused(
@@ -278,10 +290,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
             request,
             `wrong user name or password, or banned: user ${request.username ?? "none"}`
           )
-          return Effect.delay(
-            Effect.sync(() => done(undefined)),
-            refusedDelayMs
-          )
+          return refuse
         }
         const loggedIn: LoggedIn = {
           open: (name, opened, onExpired) => {
@@ -296,9 +305,10 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
         return Effect.sync(() => done(loggedIn))
       })
       const turnAway = ({ message, tenant }: LoginRefused) =>
-        Effect.sync(() => {
+        Effect.suspend(() => {
           noteRefused(tenant, request, message)
-          done(undefined, true)
+          overloadedUntilMs = performance.now() + overloadLingersMs
+          return refuse
         })
       run(Effect.tapCause(Effect.catch(answer, turnAway), (cause) => Effect.logError("an AMQP login failed", cause)))
     }
