@@ -46,7 +46,7 @@ import * as DiagnosticsResource from "./status/DiagnosticsResource.js"
 import { requestOf } from "./forwarding/forwardedHttp.js"
 import { serveScrape } from "./views/serveScrape.js"
 import { serveView } from "./views/serveView.js"
-import { acceptTokens, enforceBans } from "./callers/principalCallers.js"
+import { acceptTokens, enforceBans, followLogins } from "./callers/principalCallers.js"
 import * as LoginsResource from "./access/LoginsResource.js"
 import * as OpenApi from "./http/OpenApi.js"
 import { markedWhileRestoring } from "./clients/markedWhileRestoring.js"
@@ -189,7 +189,7 @@ export const layerStrict = Layer.effectDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     const { gate } = server
-    yield* Effect.all([enforceBans(gate), acceptTokens(gate), auditWrongTokens(gate)])
+    yield* Effect.all([enforceBans(gate), followLogins(gate), acceptTokens(gate), auditWrongTokens(gate)])
     const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
     const served = withResources(resources)
     const whole = yield* WholeChanges.make

@@ -62,7 +62,9 @@ export const layer = (load: <A>(module: () => Promise<A>) => Promise<A>): Layer.
           sessionMinutes: now["admin.signIn.sessionMinutes"]
         })),
         signIns: new SignIns(),
-        guesses: new WrongGuesses()
+        guesses: new WrongGuesses(),
+        // A simulated machine has no other accounts to keep out.
+        hasNoLogins: () => true
       }
       const handler = yield* Effect.provideService(restHandler(gate, settings["auth.cacheSeconds"], load), Inspector, {
         inspect: (name, given) => Effect.sync(() => answerTo(name, given))

@@ -36,7 +36,7 @@ export const proxyKeys = <P extends ListenerProtocol>(protocol: P) =>
     }),
     "proxy.trustedAddresses": textList({
       fallback: [],
-      doc: "Addresses and networks of trusted proxies, for instance `10.0.0.0/8`."
+      doc: "Addresses and networks of trusted proxies, for instance `10.0.0.0/8`. On a WebSocket port, these and the loopback addresses can also name the client in `X-Forwarded-For`."
     }),
     "proxy.namesCertificates": flag({
       fallback: false,

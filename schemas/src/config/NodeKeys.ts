@@ -129,7 +129,7 @@ export const nodeKeys = {
   "admin.http.host": text({ fallback: "127.0.0.1", doc: "Address of the admin API and the metrics." }),
   "admin.http.port": port({ fallback: 9644, doc: "Port of the admin API and the metrics; 0 lets the system choose." }),
   "admin.token": secretText({
-    doc: "Bearer token for `/api`. Without one, `/api` answers only local clients."
+    doc: "Bearer token for `/api`. Without one, local programs need no login. Once there are users, that applies only to the broker's own account and root."
   }),
   "auth.allowAnonymous": flag({
     fallback: false,

@@ -1,7 +1,8 @@
 /**
- * Who may use `/api`: whoever brings `admin.token` as a bearer token, the token of somebody who signed in, or one of an identity provider; where there is no
- * `admin.token`, programs on this machine too. A foreign web page is none: a request with a foreign `Host` (a name that was made to lead here)
- * or another `Origin` than this server is refused.
+ * Who may use `/api`: a caller whose bearer token is `admin.token`, the token of a sign-in, or one of an identity provider.
+ *
+ * Without `admin.token`, a local program needs no login. Once the broker has logins, that holds only for the broker's own account and for root.
+ * A request is not local if a proxy has forwarded it, or if its `Host` or `Origin` shows that a foreign web page has sent it.
  */
 import { createHash, timingSafeEqual } from "node:crypto"
 import { TLSSocket } from "node:tls"
@@ -10,6 +11,8 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { Live } from "@effectmq/schemas/config/Live"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { isForwarded, isForwardedFromTls, unknownAddress } from "@effectmq/network/sockets/Forwarding"
+import { isOwnAccount } from "@effectmq/network/sockets/ClientAccount"
 import { isLoopback } from "@effectmq/network/sockets/Loopback"
 import { isJwt } from "@effectmq/security/sasl/core/OAuthBearer"
 import { type AdminCallerService, administrator, nobody } from "../AdminCaller.js"
@@ -37,6 +40,8 @@ export interface Gate {
   onWrongToken?: ((address: string) => void) | undefined
   /** Set while the API is served, where there are bans. */
   isBanned?: ((caller: AdminCallerService, address: string) => boolean) | undefined
+  /** Set while the API is served. It returns true while the broker has no users or other logins, so that every local account may administer. */
+  hasNoLogins?: (() => boolean) | undefined
 }
 
 export interface ProviderTokens {
@@ -69,19 +74,44 @@ export const banned = new AdminError({ status: 403, error: "Banned", message: "t
 
 type Request = HttpServerRequest.HttpServerRequest
 
-export const addressOf = (request: Request): string => Option.getOrElse(request.remoteAddress, () => "")
+const peerOf = (request: Request): string => Option.getOrElse(request.remoteAddress, () => "")
+
+const isFromLocalProxy = (request: Request): boolean => isLoopback(peerOf(request)) && isForwarded(request.headers)
+
+/** The address that a proxy names is not used, because a client that could forge it would have unlimited guesses. */
+export const addressOf = (request: Request): string => (isFromLocalProxy(request) ? unknownAddress : peerOf(request))
 
 /** A request that was not read from a socket, as in a simulation, never counts as abandoned. */
 export const hasLeft = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket?.destroyed === true
 
-const isOverTls = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket instanceof TLSSocket
+export const isOverTls = (request: Request): boolean =>
+  NodeHttpServerRequest.toIncomingMessage(request).socket instanceof TLSSocket
 
 export const bearerOf = (request: Request): string | undefined =>
   /^Bearer +(.+)$/i.exec(request.headers["authorization"] ?? "")?.[1]
 
 /** Whether passwords may be sent this way. */
 export const isPrivate = (request: Request, { signIn }: Gate): boolean =>
-  isOverTls(request) || isLoopback(addressOf(request)) || signIn.current.plainHttp
+  isOverTls(request) ||
+  signIn.current.plainHttp ||
+  (isFromLocalProxy(request) ? isForwardedFromTls(request.headers) : isLoopback(peerOf(request)))
+
+/** An admin token of this length is out of the reach of guessing. */
+const unguessableLength = 32
+
+/**
+ * Whether a secret that the login service could not check still counts as a wrong guess, because it was compared with the admin token.
+ * If all of them counted, ordinary logins during an outage would lock their address out, and the admin token with it.
+ */
+export const mayGuessToken = (secret: string, { token }: Gate): boolean =>
+  token !== undefined && token.length < unguessableLength && secret.length === token.length
+
+/** Whether a local request comes from the broker's own account, or from root. */
+export const isOfOwnAccount = (request: Request): Effect.Effect<boolean> =>
+  Effect.catch(
+    Effect.tryPromise(() => isOwnAccount(NodeHttpServerRequest.toIncomingMessage(request).socket)),
+    ({ cause }) => Effect.as(Effect.logWarning("the account of a local caller cannot be determined", cause), false)
+  )
 
 /** A page names where it comes from; behind a proxy that may be `https` where we hear `http`. */
 const isForeignPage = ({ headers }: Request): boolean => {
@@ -115,8 +145,7 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
         : unauthorized("that is not the admin token, and other tokens need TLS from other machines (admin.tls.certFile)")
     )
   })
-  // While the provider is down the guess counts too: it was compared with the admin token.
-  const isWrong = (error: AdminError) => error !== noRole
+  const isWrong = (error: AdminError) => (error.status === 503 ? mayGuessToken(given, gate) : error !== noRole)
   return guesses.attempt(check, {
     address,
     guess: given,
@@ -126,7 +155,11 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
   })
 }
 
-/** Nobody has said who they are: only where there is no token, and only programs and our own page on this machine. */
+const otherAccount = unauthorized(
+  "sign in first: only the broker's own account and root can administer it without a login, so use sudo, a user with a role, or admin.token"
+)
+
+/** Admits a request without a login. */
 const byMachine = (request: Request, gate: Gate): Effect.Effect<AdminCallerService, AdminError> => {
   if (gate.token !== undefined) return Effect.fail(unauthorized("a bearer token is needed: see admin.token"))
   const { host = "", origin } = request.headers
@@ -134,14 +167,15 @@ const byMachine = (request: Request, gate: Gate): Effect.Effect<AdminCallerServi
     return Effect.fail(
       isPrivate(request, gate)
         ? unauthorized("sign in first: access from other machines requires a user with a role, or admin.token")
-        : forbidden("without admin.token the admin API answers only on the broker's own machine")
+        : forbidden("without admin.token the admin API answers only on the broker's own machine, and not through a proxy")
     )
   }
   // The dashboard's own requests name the address that they go to.
   const ownOrigin = `${isOverTls(request) ? "https" : "http"}://${host}`
-  return !isLoopback(hostName(host)) || (origin !== undefined && origin !== ownOrigin)
-    ? Effect.fail(forbidden("without admin.token the admin API refuses cross-origin requests"))
-    : Effect.succeed(administrator)
+  if (!isLoopback(hostName(host)) || (origin !== undefined && origin !== ownOrigin))
+    return Effect.fail(forbidden("without admin.token the admin API refuses cross-origin requests"))
+  if (gate.hasNoLogins?.() === true) return Effect.succeed(administrator)
+  return Effect.flatMap(isOfOwnAccount(request), (isOwn) => (isOwn ? Effect.succeed(administrator) : Effect.fail(otherAccount)))
 }
 
 const identify = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Request> =>
@@ -151,7 +185,11 @@ const identify = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Req
       return isPrivate(request, gate)
         ? Effect.succeed(nobody)
         : Effect.fail(
-            forbidden("signing in from another machine needs TLS (admin.tls.certFile), or the setting admin.signIn.plainHttp")
+            forbidden(
+              isFromLocalProxy(request)
+                ? "signing in through a proxy needs its header X-Forwarded-Proto: https, or the setting admin.signIn.plainHttp"
+                : "signing in from another machine needs TLS (admin.tls.certFile), or the setting admin.signIn.plainHttp"
+            )
           )
     }
     const given = bearerOf(request)

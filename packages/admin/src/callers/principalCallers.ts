@@ -100,6 +100,19 @@ export const enforceBans = (gate: Gate) =>
     )
   })
 
+/** Tells the guard whether the broker has logins, until the scope ends. */
+export const followLogins = (gate: Gate) =>
+  Effect.gen(function* () {
+    const [authenticator, metadata] = [yield* Authenticator, yield* Metadata]
+    gate.hasNoLogins = () =>
+      metadata.image().usersByName.size === 0 && (authenticator.open() || authenticator.isAnonymousOnly?.() === true)
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        gate.hasNoLogins = undefined
+      })
+    )
+  })
+
 /** Lets the guard accept the tokens of identity providers, until the scope ends. */
 export const acceptTokens = (gate: Gate) =>
   Effect.gen(function* () {

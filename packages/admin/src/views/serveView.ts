@@ -2,24 +2,23 @@
  * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
  * An identity provider is asked for each request: only its own cache may outlast a revocation.
  */
-import * as Option from "effect/Option"
 import { isUtf8 } from "node:buffer"
 import { parseWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { createHmac, randomBytes } from "node:crypto"
-import { TLSSocket } from "node:tls"
 import { requestListenerOf } from "../http/requestListenerOf.js"
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { HttpServerResponse } from "effect/http/HttpServerResponse"
 import { userOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { isForwardingHeader } from "@effectmq/network/sockets/Forwarding"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { addressOf, banned, noRole, sameText, tooManyGuesses } from "../callers/AdminGuard.js"
+import { addressOf, banned, isPrivate, mayGuessToken, noRole, sameText, tooManyGuesses } from "../callers/AdminGuard.js"
 import { AdminError } from "../http/AdminRequest.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminList, AdminView } from "../protocols/AdminView.js"
@@ -48,9 +47,10 @@ const askAs =
       const { host, origin, traceparent } = client.headers
       const given = { host, origin, traceparent, authorization, "content-length": String(Buffer.byteLength(text ?? "")) }
       const headers = Object.entries(given).filter((header): header is [string, string] => header[1] !== undefined)
+      headers.push(...Object.entries(client.headers).filter(([name]) => isForwardingHeader(name)))
       const source = requestOf(method, "/", text, { headers: Object.fromEntries(headers), socket: socketOf(client) })
       // The URL is set apart: `requestOf` would resolve a name such as `..` in it.
-      const request = source.modify({ url: `/api/v1${path}`, remoteAddress: Option.some(addressOf(client)) })
+      const request = source.modify({ url: `/api/v1${path}`, remoteAddress: client.remoteAddress })
       // A request to a view may need thousands of reads that wait for nothing, and each route is slow when it first runs.
       // Other requests do not wait, because Node discards an unread body when its client closes.
       if (client.method === "GET") yield* nextTurnOf("admin.serve-view")
@@ -112,7 +112,7 @@ export const serveView = (view: AdminView) =>
     const tokenOf = (client: Client, user: string, password: string) =>
       Effect.gen(function* () {
         // Whether a password may be sent depends on the way it comes.
-        const login = JSON.stringify([user, password, addressOf(client), socketOf(client) instanceof TLSSocket])
+        const login = JSON.stringify([user, password, addressOf(client), isPrivate(client, gate)])
         const key = createHmac("sha256", secret).update(login).digest("base64")
         const known = tokensByLogin.get(key)
         if (known !== undefined && (yield* stillHolds(known, client, user, password))) return known
@@ -124,12 +124,13 @@ export const serveView = (view: AdminView) =>
       })
 
     /** The password was compared with the admin token, so it is a guess also where the sign-in did not look at it. */
-    const countedAsGuess = (client: Client, guess: string, refusal: AdminError): AdminError => {
+    const countedAsGuess = (client: Client, user: string, password: string, refusal: AdminError): AdminError => {
       if (gate.token === undefined || refusal.status === 401 || refusal.error === noRole.error || refusal.error === banned.error)
         return refusal
+      if (refusal.status === 503 && !mayGuessToken(password, gate)) return refusal
       const waitMs = gate.guesses.waitMs(addressOf(client), Date.now())
       if (waitMs > 0) return tooManyGuesses(waitMs)
-      gate.guesses.add(addressOf(client), guess, Date.now())
+      gate.guesses.add(addressOf(client), `${user}\n${password}`, Date.now())
       return refusal
     }
 
@@ -151,7 +152,7 @@ export const serveView = (view: AdminView) =>
         const password = login.slice(user.length + 1)
         if (gate.token !== undefined && sameText(password, gate.token)) return `Bearer ${password}`
         if (login === view.defaultLogin && userOf(metadata.image(), defaultTenant, user) === undefined) return undefined
-        const counted = (refusal: AdminError) => countedAsGuess(client, `${user}\n${password}`, refusal)
+        const counted = (refusal: AdminError) => countedAsGuess(client, user, password, refusal)
         return `Bearer ${yield* Effect.mapError(tokenOf(client, user, password), counted)}`
       })
 

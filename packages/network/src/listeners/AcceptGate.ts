@@ -132,6 +132,14 @@ export class AcceptGate {
     return arrival.placed
   }
 
+  /** Moves a placed socket to the address that its HTTP request has revealed, or ends it if that address has no place left. */
+  move(arrival: Arrival, address: string): boolean {
+    if (address === arrival.remoteAddress) return true
+    this.admission.unplace(arrival.remoteAddress)
+    arrival.remoteAddress = address
+    return this.place(arrival)
+  }
+
   /** The socket has something to pass that takes time; bounded by the handshake timeout. */
   wait(arrival: Arrival): void {
     if (this.arriving.has(arrival)) return

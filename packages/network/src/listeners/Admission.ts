@@ -37,9 +37,14 @@ export class Admission {
     return this.limits.acquireAddress(address) ? undefined : "address-limit"
   }
 
+  /** Gives back what `place` took. */
+  unplace(address: string): void {
+    this.limits.releaseAddress(address)
+  }
+
   /** @param placed whether `place` succeeded */
   leave(address: string, placed: boolean): void {
     this.limits.release()
-    if (placed) this.limits.releaseAddress(address)
+    if (placed) this.unplace(address)
   }
 }

@@ -10,6 +10,7 @@ import { defaultWebSocketOptions } from "./websocket/WebSocketOptions.js"
 import { type AcceptGate, type Arrival, ignoreError } from "./AcceptGate.js"
 import type { ConnectionHome } from "../connections/ConnectionHome.js"
 import { CopyingStream } from "../sockets/CopyingStream.js"
+import { webSocketClientAddress } from "../sockets/Forwarding.js"
 import { type PortServer, scanTicker, silenceMs } from "./ListenerServer.js"
 import { carrySocket } from "../sockets/SocketCarrier.js"
 import { verifiedCertificateOf } from "./tls/TlsStage.js"
@@ -26,12 +27,13 @@ export class InletServer implements PortServer, InletTarget {
     private readonly inlet: Inlet,
     private readonly gate: AcceptGate,
     readonly home: ConnectionHome,
-    private readonly nowMs: () => number
+    private readonly nowMs: () => number,
+    private readonly isProxy: (address: string) => boolean
   ) {}
 
   accept(stream: Duplex, request: IncomingMessage | undefined): void {
     const below = request?.socket ?? stream
-    const arrival = this.enter(stream, below)
+    const arrival = this.enter(stream, below, request)
     if (arrival === undefined) return
     this.gate.arrived(arrival)
     const connection = carrySocket(this.home, arrival.socket, arrival, verifiedCertificateOf(below))
@@ -39,7 +41,7 @@ export class InletServer implements PortServer, InletTarget {
   }
 
   upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    const arrival = this.enter(socket, socket)
+    const arrival = this.enter(socket, socket, request)
     const { messageBytesMax, path } = defaultWebSocketOptions
     const asked = { method: request.method, headers: request.headers, url: path }
     if (arrival === undefined || !answerUpgrade(asked, arrival.socket, head, arrival, defaultWebSocketOptions)) return
@@ -55,7 +57,7 @@ export class InletServer implements PortServer, InletTarget {
   }
 
   /** `below` has the addresses of the client, if it is a socket. */
-  private enter(stream: Duplex, below: Duplex): Arrival | undefined {
+  private enter(stream: Duplex, below: Duplex, request: IncomingMessage | undefined): Arrival | undefined {
     // The client may have left while the program was checking it. No event would then release its place.
     if (stream.destroyed || stream.readableEnded) return void stream.on("error", ignoreError).destroy()
     if (stream instanceof Socket) stream.setNoDelay(true).setKeepAlive(true, silenceMs).setTimeout(0).allowHalfOpen = true
@@ -63,6 +65,8 @@ export class InletServer implements PortServer, InletTarget {
     const addresses = { localAddress, localPort, remoteAddress, remotePort } as ClientAddresses
     const arrival = this.gate.enter(stream instanceof Socket ? stream : Object.assign(new CopyingStream(stream), addresses))
     if (arrival === undefined) return undefined
+    if (request !== undefined)
+      arrival.remoteAddress = webSocketClientAddress(arrival.remoteAddress, request.headers, this.isProxy)
     this.scanTimer ??= scanTicker(this.gate, this.home, this.nowMs)
     return this.gate.place(arrival) ? arrival : undefined
   }

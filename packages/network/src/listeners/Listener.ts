@@ -23,7 +23,7 @@ import { chosenHandles } from "../sockets/chosenHandles.js"
 import { ConnectionHome } from "../connections/ConnectionHome.js"
 import { InletServer } from "./InletServer.js"
 import { ListenerServer, type PortServer, type Stage } from "./ListenerServer.js"
-import { makeProxyStage } from "./proxy/ProxyStage.js"
+import { isProxyAmong, makeProxyStage } from "./proxy/ProxyStage.js"
 import { type LogLine, RefusalLog } from "./RefusalLog.js"
 import { carrySocket } from "../sockets/SocketCarrier.js"
 import { socketFlush } from "../pacing/TickFlush.js"
@@ -92,8 +92,9 @@ const makeStages = (
     arrival.gate.arrived(arrival)
     carrySocket(home, socket, arrival, arrival.certificate)
   }
+  const isProxy = isProxyAmong(options.proxyProtocol?.trustedAddresses)
   const webSocketStage = (ws: Partial<WebSocketOptions> | undefined): WebSocketStage =>
-    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, (socket, arrival, messageBytesMax, request) => {
+    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, isProxy, (socket, arrival, messageBytesMax, request) => {
       if (refusesRevoked(arrival)) return
       arrival.gate.arrived(arrival)
       const connection = carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
@@ -172,7 +173,10 @@ export const listen = (
           })
         : undefined
     const tls = quic ?? stages.tls
-    const inlet = options.kind === "tcp" && options.inlet ? new InletServer(options.inlet, gate, home, nowMs) : undefined
+    const inlet =
+      options.kind === "tcp" && options.inlet
+        ? new InletServer(options.inlet, gate, home, nowMs, isProxyAmong(options.proxyProtocol?.trustedAddresses))
+        : undefined
     const handles =
       kind === "tcp" && inlet === undefined && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
     const server: PortServer = quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)

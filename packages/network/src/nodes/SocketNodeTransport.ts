@@ -14,7 +14,7 @@ import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import type { ConnectionAcceptor } from "../connections/Connection.js"
+import type { Connection, ConnectionAcceptor } from "../connections/Connection.js"
 import * as ConnectionLimits from "../ConnectionLimits.js"
 import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
 import type { Belonging } from "./core/Belonging.js"
@@ -35,13 +35,15 @@ import {
   NodeUnreachable,
   nodeFrameBytesMax
 } from "./NodeTransport.js"
+import { clientAccountOf } from "../sockets/ClientAccount.js"
+import { isLoopback } from "../sockets/Loopback.js"
 import type { TlsOptions } from "../listeners/tls/TlsOptions.js"
 
 export interface SocketNodeTransportOptions {
   readonly nodeId: number
   /** Where to hear the others; without it this node only calls. */
   readonly listen?: { readonly host: string; readonly port: number; readonly portSetting?: string } | undefined
-  /** What all nodes know; empty: anybody who reaches the port may come in, so listen on this machine only. */
+  /** What all nodes know; if it is empty, listen on loopback only, where just the node's own account and root may connect. */
   readonly secret: string
   /** The cluster that this node is of, as far as it is known: asked at each handshake. Default: nothing is known. */
   readonly belonging?: (() => Belonging) | undefined
@@ -73,6 +75,8 @@ const connectionOptions = {
 }
 /** Sockets besides the links: their handshakes, and those that are on their way out. */
 const socketsBesides = 4096
+const checkingAccount = 1 << 15
+const otherAccount = "the caller runs under another account of this machine: give all nodes the same cluster.secret"
 const linesAtOnce = 20
 const linesQuietMs = 5_000
 
@@ -118,6 +122,19 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
     }
     const onHandlerFault = (error: unknown) => runFork(Effect.logError("a handler of a node link threw; closing the link", error))
 
+    /** A node may change users and rights, so without a secret or a certificate only the broker's own account may be one. */
+    const checkAccount = (accepted: Connection, link: FramedLink): void => {
+      accepted.pause(checkingAccount)
+      clientAccountOf(accepted).then(
+        (account) => {
+          if (account === "own") accepted.resume(checkingAccount)
+          else if (account === "gone") accepted.destroy("peer-closed")
+          else link.abort(otherAccount)
+        },
+        (error) => link.abort(`the caller's account cannot be determined: ${error}`)
+      )
+    }
+
     const host: ConnectionAcceptor = (accepted) => {
       const handshake = new HostHandshake({
         nodeId,
@@ -136,6 +153,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
         ended: () => hosted.gone(link)
       })
       hosted.arrived(link)
+      if (secret === "" && tls === undefined && isLoopback(accepted.remoteAddress)) checkAccount(accepted, link)
       return link
     }
 

@@ -6,10 +6,12 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Authenticator, badCredentials, type Credentials, type Principal, passwordText } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import type { FollowRights, RightsChange } from "@effectmq/security/core/RightsChange"
+import { isLoopback } from "@effectmq/network/sockets/Loopback"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { BrokerClient, BrokerOptions, BrokerProtocol, ClientRights } from "../BrokerTypes.js"
 import { claimedUser, noExchange } from "../security/passwords.js"
+import { notLocal } from "../security/LocalAnonymous.js"
 import type { Reporter } from "./Reporter.js"
 
 type Checks = Pick<Permissions, "publish" | "subscribe">
@@ -49,6 +51,9 @@ const checkOf = (rights: ClientRights, action: keyof ClientRights, reporter: Rep
   }
 }
 
+/** A proxy or a foreign web page can reach a loopback port. A client on a Unix socket has no address. */
+const isLocal = ({ address }: Credentials): boolean => address === "" || isLoopback(address)
+
 export class ClientAccess {
   private readonly loginsByPrincipal = new WeakMap<Principal, Login>()
   private readonly listeners = new Set<(change: RightsChange) => void>()
@@ -72,6 +77,7 @@ export class ClientAccess {
       // `Login` logs a rejection, and refuses the client as "unavailable".
       authenticate: (credentials) =>
         started.pipe(
+          Effect.filterOrFail(() => this.options.authenticate !== undefined || isLocal(credentials), notLocal),
           Effect.andThen(Effect.promise(() => this.logIn(credentials))),
           Effect.flatMap((principal) => (principal === undefined ? Effect.fail(badCredentials()) : Effect.succeed(principal)))
         ),

@@ -26,7 +26,10 @@ export const askedProtocols = (options: BrokerOptions): ReadonlyArray<BrokerProt
 
 export const settingsOf = (options: BrokerOptions): ProtocolSettings => {
   const { listen, settings = {}, tls } = options
-  if (listen === undefined) return { "mqtt.ws.enabled": "mqtt.ws.port" in settings, ...settings } as ProtocolSettings
+  if (listen === undefined) {
+    const isAsked = (name: ListenerName) => (settings[`${name}.port`] ?? settings[`${name}.host`]) !== undefined
+    return { "mqtt.ws.enabled": isAsked("mqtt.ws"), "mqtt.wss.enabled": isAsked("mqtt.wss"), ...settings } as ProtocolSettings
+  }
   const own: Record<string, unknown> = Object.fromEntries(listenerNames.map((name) => [`${name}.enabled`, false]))
   for (const name of askedListeners(options)) {
     own[`${name}.enabled`] = true
@@ -81,7 +84,9 @@ export const protocolsOf = async (options: BrokerOptions, inlet: Inlet) => {
     ...Mqtt.registration,
     listeners: (atStart, open) => {
       const ports = asked.includes("mqtt") ? Mqtt.registration.listeners(atStart, open) : Result.succeed<Listeners>([])
-      return Result.map(ports, (all) => [...all.map(adapted), { kind: "tcp", host: "", port: 0, inlet }] as const)
+      // The program's own server may be behind a proxy too, whose HTTP headers name the clients.
+      const proxyProtocol = { mode: "off", trustedAddresses: atStart.settings["mqtt.proxy.trustedAddresses"] } as const
+      return Result.map(ports, (all) => [...all.map(adapted), { kind: "tcp", host: "", port: 0, inlet, proxyProtocol }] as const)
     }
   }
   const others = [

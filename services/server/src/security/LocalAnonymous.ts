@@ -10,7 +10,7 @@ import { isLoopback } from "@effectmq/network/sockets/Loopback"
 
 const mayEnter = ({ user }: Principal, { address }: Credentials): boolean => user !== undefined || isLoopback(address)
 
-const notLocal = () =>
+export const notLocal = () =>
   new AuthenticationFailed({ reason: "not-authorized", message: "anonymous clients are accepted only from the broker's machine" })
 
 export const layer: Layer.Layer<Authenticator, never, Authenticator> = Layer.effect(

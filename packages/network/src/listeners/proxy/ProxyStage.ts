@@ -25,15 +25,20 @@ export const makeTrustedAddresses = (entries: ReadonlyArray<string>): BlockList 
   return trusted
 }
 
+/** Returns a test for the addresses of trusted proxies. */
+export const isProxyAmong = (entries: ReadonlyArray<string> = []): ((address: string) => boolean) => {
+  if (entries.length === 0) return () => false
+  const trusted = makeTrustedAddresses(entries)
+  return (address) => isIP(address) !== 0 && trusted.check(address, isIPv6(address) ? "ipv6" : "ipv4")
+}
+
 /** Leaves the socket paused, with what came behind the header put back, when it calls `next`. */
 export const makeProxyStage = (options: ProxyProtocolOptions, next: Stage): Stage => {
   if (options.mode === "off") return next
   if (options.trustedAddresses.length === 0)
     throw new Error("proxyProtocol.trustedAddresses is empty, so no client could connect")
-  const trusted = makeTrustedAddresses(options.trustedAddresses)
+  const isTrusted = isProxyAmong(options.trustedAddresses)
   const required = options.mode === "required"
-
-  const isTrusted = (address: string): boolean => isIP(address) !== 0 && trusted.check(address, isIPv6(address) ? "ipv6" : "ipv4")
 
   const readHeader = (socket: Socket, arrival: Arrival): void => {
     let received: Buffer = Buffer.alloc(0)

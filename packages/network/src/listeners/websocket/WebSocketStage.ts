@@ -10,6 +10,7 @@ import type { Duplex } from "node:stream"
 import { judgeWebSocketRequest, type WebSocketRequest } from "./core/WebSocketRequest.js"
 import type { WebSocketOptions } from "./WebSocketOptions.js"
 import { type Arrival, arrivalOfSocket } from "../AcceptGate.js"
+import { webSocketClientAddress } from "../../sockets/Forwarding.js"
 import type { Stage } from "../ListenerServer.js"
 
 const requestHeaderBytesMax = 16 * 1024
@@ -42,6 +43,7 @@ export class WebSocketStage {
 
   constructor(
     private readonly options: WebSocketOptions,
+    private readonly isProxy: (address: string) => boolean,
     private readonly next: (socket: Socket, arrival: Arrival, messageBytesMax: number, request: IncomingMessage) => void
   ) {
     this.messageBytesMax = options.messageBytesMax
@@ -72,6 +74,7 @@ export class WebSocketStage {
       socket.destroy()
       return
     }
+    if (!arrival.gate.move(arrival, webSocketClientAddress(arrival.remoteAddress, request.headers, this.isProxy))) return
     if (answerUpgrade(request, socket, head, arrival, this.options))
       this.next(socket as Socket, arrival, this.messageBytesMax, request)
   }
