@@ -142,7 +142,7 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await expect.poll(queued).toEqual(queues.map(() => total))
     }, 240_000)
 
-    it("keep a partial packet, their aliases, their will and their unacknowledged messages, unless those are too large", async () => {
+    it("keep a partial packet, their aliases, their will and their unacknowledged messages", async () => {
       const watcher = await connectAsync(urlOf(2))
       onTestFinished(() => watcher.endAsync(true))
       const seen: Array<string> = []
@@ -175,18 +175,52 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       halfway.stream.write(Buffer.from([0x30, 8, 0, 0, 3, 0x23, 0, 1, ...Buffer.from("o")]))
 
       await drain()
-      await expect.poll(() => seen).toEqual(["a first", "gone silent"])
+      await expect.poll(() => seen).toEqual(["a first"])
       await undrain()
       // If the acknowledgement did not count, the job would go to the watcher when the worker leaves.
       finishJob()
       await worker.endAsync()
       halfway.stream.end("k")
-      await expect.poll(() => seen).toEqual(["a first", "gone silent", "a ok", "gone halfway"])
-      expect(jobs).toEqual(["long"])
+      await expect.poll(() => seen).toEqual(["a first", "a ok", "gone halfway"])
+      expect([jobs, silent.connected]).toEqual([["long"], true])
+    }, 120_000)
+
+    it("stay connected and get every message, although they read nothing during the move", async () => {
+      const writer = await connectAsync(urlOf(2))
+      onTestFinished(() => writer.endAsync(true))
+      const wills: Array<string> = []
+      writer.on("message", (_, payload) => wills.push(String(payload)))
+      await writer.subscribeAsync("slow/gone", { qos: 1 })
+      const { promise: isReading, resolve: read } = Promise.withResolvers<void>()
+      const subscribe = async (nodeId: number, receiveMaximum: number) => {
+        const will = { topic: "slow/gone", payload: Buffer.from(`${nodeId} ${receiveMaximum}`), qos: 1 } as const
+        const client = await connectAsync(urlOf(nodeId), {
+          will,
+          protocolVersion: 5,
+          reconnectPeriod: 0,
+          properties: { receiveMaximum }
+        })
+        onTestFinished(() => client.endAsync(true))
+        const numbers: Array<number> = []
+        client.handleMessage = ({ payload }, finish) => {
+          numbers.push((payload as Buffer)[0])
+          void isReading.then(() => finish())
+        }
+        await client.subscribeAsync("slow/pictures", { qos: 1 })
+        return numbers
+      }
+      const received = [await subscribe(1, 1), await subscribe(1, 1000), await subscribe(2, 1), await subscribe(2, 1000)]
+      const sent = Array.from({ length: 120 }, (_, number) => number)
+      for (const number of sent) await writer.publishAsync("slow/pictures", Buffer.alloc(100_000, number), { qos: 1 })
+      await drain()
+      read()
+      await until(() => wills.length > 0 || received.every(({ length }) => length >= sent.length), "all messages arrive")
+      expect([wills, ...received]).toEqual([[], sent, sent, sent, sent])
+      await undrain()
     }, 120_000)
 
     it.each([1, 2])(
-      "give a shared queue that is too long to move from %i members to another",
+      "lose nothing of the long queues of %i members of a shared subscription",
       async (slowCount) => {
         const done = new Set<number>()
         const join = async (nodeId: number, work: (finish: () => void) => void) => {
@@ -212,7 +246,6 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
         const publish = (number: number) => writer.publishAsync(`uploads/${slowCount}`, Buffer.alloc(100_000, number), { qos: 1 })
         await joinSlowly(700)
         await Promise.all(jobs.slice(0, 50).map(publish))
-        // The second member's own queue could move, until it gets that of the first.
         if (slowCount === 2) await joinSlowly(100)
         await Promise.all(jobs.slice(50).map(publish))
         let release = () => {}

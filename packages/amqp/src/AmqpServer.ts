@@ -118,8 +118,6 @@ const make = (given: AmqpServerOptions) =>
     const pipeline = yield* makePipeline
     const countRefusal = () => void counters.forwardsRefused++
     const ports = yield* loginPorts
-    const tenantsToReview = new Set<string>()
-    const admission = { ports, reviewSoon: (tenant: string) => void tenantsToReview.add(tenant) }
     const { hasEvents, nodeId = 1, nodeName = "effectmq", waitingEventsMax: waitingMax } = options.current
     const eventSource =
       hasEvents === true
@@ -138,8 +136,7 @@ const make = (given: AmqpServerOptions) =>
       run: runFork,
       random: Math.random,
       limits: () => options.current,
-      authorizer: ports.authorizer,
-      admission
+      authorizer: ports.authorizer
     }
     const repliesByName: ConnectionContext["repliesByName"] = new Map()
     const changes = new ConnectionChanges(connections)
@@ -245,8 +242,6 @@ const make = (given: AmqpServerOptions) =>
     )
     yield* Effect.suspend(() => {
       block.update()
-      for (const tenant of tenantsToReview) reviewBindings(tenant)
-      tenantsToReview.clear()
       for (const [, { peers }] of hosts.mirrors()) peers?.clientCounts?.review()
       return visitInSteps("amqp.server", connections, (connection) => connection.tick(nowMs()))
     }).pipe(Effect.andThen(Effect.sleep(tickMs)), Effect.forever, Effect.forkScoped)

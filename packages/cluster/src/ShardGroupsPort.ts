@@ -27,6 +27,8 @@ export interface Departure {
   /** The lowest epoch that the next activation can have. It is undefined if nothing can be handed over. */
   readonly nextEpoch: number | undefined
   readonly isNodeStopping: boolean
+  /** The upgrade is finished, so the next activation can read the newest formats. */
+  readonly isFinalized: boolean
   /** No wait of a step may last beyond this value of `performance.now()`. It may be infinite. */
   readonly deadlineMs: number
   /** Waits for a condition. All waits of a departure share a few seconds, and end if the group is lost. */

@@ -98,13 +98,13 @@ it.each([true, false])("decides in steps about the messages that waited for the 
   time.advance(1000)
   delayed.mayPublish = () => isAllowed
   calls.shift()?.(true)
-  expect(published.length + total - delayed.count).toBe(1000)
+  expect(published.length + delayed.blockedCount).toBe(1000)
   delayed.cancel(ids.at(-1) as string)
   schedule("later", 0)
   time.advance(0)
   expect(published).toEqual(isAllowed ? [...all.slice(0, -1), "later"] : [])
   // The refusal of the later message is final only after another call.
-  expect([delayed.count, calls.length]).toEqual(isAllowed ? [total, 0] : [1, 1])
+  expect([delayed.count, delayed.blockedCount, calls.length]).toEqual(isAllowed ? [total, 0, 0] : [total, total - 1, 1])
 })
 
 it("messages that are due in the same millisecond keep their order", () => {

@@ -358,7 +358,7 @@ describe("delayed messages", () => {
     [true, ["first", "second"]],
     [false, []]
   ])(
-    "are dropped for a lack of rights only once the metadata has caught up (the user is then known: %s)",
+    "are blocked for a lack of rights only once the metadata has caught up (the user is then known: %s)",
     (isKnownLater, expected) => {
       const world = World.make()
       const { delayed } = world.space
@@ -378,9 +378,28 @@ describe("delayed messages", () => {
       expect([live.received, delayed.count]).toEqual([[], 2])
       while (calls.length > 0) calls.shift()?.(true)
       world.commit()
-      expect([live.received, delayed.count]).toEqual([expected, 0])
+      expect([live.received, delayed.blockedCount]).toEqual([expected, 2 - expected.length])
+      isKnown = true
+      world.time.advance(2000)
+      world.commit()
+      expect([live.received, delayed.count, delayed.blockedCount]).toEqual([["first", "second"], 0, 0])
     }
   )
+
+  it("wait while there is no room to retain them", () => {
+    const world = World.make()
+    const { delayed, retained } = world.space
+    const { limits } = retained
+    const id = delayed.schedule(world.message("a", "kept", { retain: true }), world.time.nowMs() + 1000, undefined, 0) ?? ""
+    retained.limits = { ...limits, messagesMax: 0 }
+    world.commit()
+    world.time.advance(5000)
+    expect(delayed.blockedBy(id)).toBe("a limit of retained messages is reached")
+    retained.limits = limits
+    world.time.advance(2000)
+    world.commit()
+    expect([retained.get("a")?.message.payload.toString(), delayed.count]).toEqual(["kept", 0])
+  })
 
   it("are published when due, also after a restart, once", () => {
     const world = World.make()

@@ -270,7 +270,7 @@ describe("PUBLISH", () => {
     }
   )
 
-  it("that may not be retained for its size is refused in version 5, and takes the old value away where nobody can be told", async () => {
+  it("that may not be retained for its size is not acknowledged, and at QoS 0 takes the old value away", async () => {
     const world = await MqttWorld.make()
     const watcher = world.connect("w")
     watcher.subscribe("valve")
@@ -282,16 +282,17 @@ describe("PUBLISH", () => {
     watcher.take()
     expect(publish(5, 1, tooLarge)).toMatchObject([{ cmd: "puback", reasonCode: 0x97 }])
     expect(publish(5, 2, tooLarge)).toMatchObject([{ cmd: "pubrec", reasonCode: 0x97 }])
+    expect([...publish(4, 1, tooLarge), ...publish(4, 2, tooLarge)]).toEqual([])
     expect([kept(), watcher.take().length]).toEqual(["open", 0])
-    for (const [version, qos] of [
-      [4, 1],
-      [5, 0]
-    ] as const) {
-      publish(5, 1, "open")
-      watcher.take()
-      publish(version, qos, tooLarge)
-      expect([kept(), watcher.take().length]).toEqual([undefined, 1])
-    }
+    publish(5, 0, tooLarge)
+    expect([kept(), watcher.take().length]).toEqual([undefined, 1])
+  })
+
+  it.each([1, 2] as const)("that cannot be delayed ends the connection of MQTT 3 without an answer (QoS %i)", async (qos) => {
+    const world = await MqttWorld.make()
+    world.tenant.space.delayed.limits = { countMax: 0, bytesMax: 0 }
+    const client = world.connect("p", { version: 4 })
+    expect([client.publish("$delayed/5/valve", "close", { qos, messageId: 1 }), client.closed]).toEqual([[], true])
   })
 
   it("with the QoS or RETAIN that CONNACK ruled out ends the connection [MQTT-3.2.2-11], [MQTT-3.2.2-14]", async () => {

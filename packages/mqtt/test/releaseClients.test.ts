@@ -7,15 +7,15 @@ import { Parking } from "../src/handover/ParkedClient.js"
 import { releaseClients } from "../src/shardGroups/releaseClients.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
-it("handles the last packets of a client whose queue is too long to move", async () => {
+it("handles the last packets of a client whose queue is too long for the format of the previous release", async () => {
   const world = await MqttWorld.make()
   const client = world.connect("slow", { will: { topic: "out/will", payload: Buffer.from("gone"), qos: 0, retain: true } })
   client.subscribe("large", { qos: 1 })
   client.connection.saturated = true
   const publisher = world.connect("publisher")
-  for (let messageId = 1; messageId <= 18; messageId++) publisher.publish("large", "x".repeat(500_000), { qos: 1, messageId })
+  for (let messageId = 1; messageId <= 24; messageId++) publisher.publish("large", "x".repeat(500_000), { qos: 1, messageId })
   publisher.send({ cmd: "disconnect" })
-  expect(world.tenant.registry.get("slow")?.outbound.queue?.sizeBytes).toBeGreaterThan(8 * 1024 * 1024)
+  expect(world.tenant.registry.get("slow")?.outbound.queue?.sizeBytes).toBeGreaterThan(10 * 1024 * 1024)
 
   // The departure defers all requests before it first waits for the messages that are under way.
   const sendLastPackets = Effect.sync(() => {
@@ -26,7 +26,7 @@ it("handles the last packets of a client whose queue is too long to move", async
   })
   const context = { ...world.context, follow: () => expect.unreachable() }
   const parts = { context, group: { groupId: 1 }, messaging: {}, parking: new Parking(), tenants: world.tenants }
-  const departure = { nextEpoch: 2, deadlineMs: Number.POSITIVE_INFINITY, until: () => sendLastPackets }
+  const departure = { nextEpoch: 2, isFinalized: false, deadlineMs: Number.POSITIVE_INFINITY, until: () => sendLastPackets }
   await Effect.runPromise(releaseClients(parts as never, departure as never))
   world.settle()
 

@@ -16,15 +16,14 @@ import { indirectWork } from "@effectmq/network/budgets/ConnectionBudget"
 import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import type { SchemaCheckCount } from "@effectmq/schemas/admin/Registry"
 import { type StoredSchemaBinding, schemaBindings } from "@effectmq/schemas/metadata/Registry"
-import { Actor, actorPorts } from "@effectmq/security/login/Actor"
-import { Authenticator } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
+import { isStillAllowed } from "@effectmq/security/login/isStillAllowed"
+import { Authorizer, deniesTopic } from "@effectmq/security/Authorizer"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { headerFrameOf, isWholeFrame, schemaIdHeader } from "./payloads/Frame.js"
-import { mayDivert } from "./bindings/bindingRights.js"
+import { deniesTarget, mayDivert } from "./bindings/bindingRights.js"
 import { DeadLetters, deadLetterClientId } from "./bindings/DeadLetters.js"
 import { type Bound, TenantBindings } from "./bindings/TenantBindings.js"
 import { PayloadError } from "./PayloadError.js"
@@ -95,23 +94,23 @@ const make = Effect.gen(function* () {
     }
   }
 
-  // A composition without these ports has no users, and so no binding with an owner.
-  const ports = Option.all([yield* Effect.serviceOption(Authenticator), yield* Effect.serviceOption(Authorizer)])
-  const rights = yield* Effect.transposeOption(
-    Option.map(ports, ([authenticator, authorizer]) =>
-      actorPorts.pipe(Effect.provideService(Authenticator, authenticator), Effect.provideService(Authorizer, authorizer))
-    )
-  )
-  const actors = new WeakMap<StoredSchemaBinding, Actor>()
+  // A composition without this port has no users, and so no binding with an owner.
+  const authorizer = Option.getOrUndefined(yield* Effect.serviceOption(Authorizer))
 
   const ownerMayDivert = (tenant: string, binding: StoredSchemaBinding): boolean => {
     const { owner } = binding
     if (owner === undefined) return true
-    if (Option.isNone(rights)) return false
-    const subject = { principal: { tenant, ...owner, superuser: false }, clientId: callerClientId, address: "", isAway: true }
-    const actor = actors.get(binding) ?? new Actor(rights.value, subject)
-    actors.set(binding, actor)
-    return actor.loss(Date.now()) === undefined && mayDivert(metadata.image(), tenant, binding, actor.permissions)
+    if (authorizer === undefined) return false
+    const image = metadata.image()
+    return isStillAllowed(
+      authorizer,
+      { ...owner, tenant, clientId: callerClientId },
+      {
+        isAllowed: (permissions) => mayDivert(image, tenant, binding, permissions),
+        isDenied: (permissions) =>
+          deniesTarget(image, tenant, binding, permissions) || deniesTopic(permissions, "publish", binding.deadLetterTopic ?? "")
+      }
+    )
   }
 
   /** Not a dead letter again, which could go round; and not by a filter to subscribers, whom the publisher may have no right to reach. */

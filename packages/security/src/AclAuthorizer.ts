@@ -17,7 +17,7 @@ import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"
-import { Authorizer, type Permissions, type Subject } from "./Authorizer.js"
+import { Authorizer, type Denial, type Permissions, type Subject } from "./Authorizer.js"
 import {
   deliveredFilter,
   judgeName,
@@ -38,6 +38,7 @@ import { DecisionCache } from "./acl/core/DecisionCache.js"
 import { KeyRules } from "./acl/core/KeyRules.js"
 import { aclGrantsSomeWrite, grantsByAction } from "./acl/core/kafkaOperations.js"
 import type { ValidityClock } from "./acl/core/ValidityClock.js"
+import { Successors } from "./acl/Successors.js"
 import { Timetable } from "./acl/Timetable.js"
 import { rolesOf } from "./acl/Roles.js"
 
@@ -297,12 +298,15 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         shared.latest.image = undefined
       })
       yield* Effect.addFinalizer(() => Effect.sync(stopReleasing))
+      const trial = (subject: Subject, denied: (denial: Denial) => void): Permissions => {
+        const audit: AuditService = { record: (event) => (event.kind === "denied" ? denied(event) : undefined) }
+        return new AclPermissions({ ...shared, audit, deniedPublishes: { value: 0 }, deniedSubscribes: { value: 0 } }, subject)
+      }
+      const successors = new Successors((subject) => trial(subject, () => {}))
       return {
         permissions: (subject) => new AclPermissions(shared, subject),
-        trial: (subject, denied) => {
-          const audit: AuditService = { record: (event) => (event.kind === "denied" ? denied(event) : undefined) }
-          return new AclPermissions({ ...shared, audit, deniedPublishes: { value: 0 }, deniedSubscribes: { value: 0 } }, subject)
-        },
+        trial,
+        successors: (principal) => successors.of(metadata.image(), principal),
         onChange: (listener) => {
           const stops = [
             shared.metadata.onChange((delta) => {

@@ -133,6 +133,8 @@ export interface AuthorizerService {
   permissions(subject: Subject): Permissions
   /** The same for a dry run: a denial goes to `denied`, not to the audit log and the metrics. */
   trial?(subject: Subject, denied: (denial: Denial) => void): Permissions
+  /** If the principal's user has been deleted, the permissions of the users that may have taken its place. Absent: there are none. */
+  readonly successors?: ((principal: Principal) => ReadonlyArray<Permissions>) | undefined
   /** Reports the clients whose permissions may have changed. */
   readonly onChange?: FollowRights
 }

@@ -57,7 +57,13 @@ export const AmqpBindingBody = Schema.Struct({
   arguments: given
 })
 export type AmqpBindingBody = typeof AmqpBindingBody.Type
-export const AmqpBindingList = Schema.Array(AmqpBindingBody)
+export const AmqpBindingList = Schema.Array(
+  Schema.Struct({
+    ...AmqpBindingBody.fields,
+    /** It is present while a binding of `amq.topic` routes nothing, because the ACL forbids its topics to its creators. */
+    isSuspended: Schema.optional(Schema.Boolean)
+  })
+)
 
 export const AmqpPolicyTarget = Schema.Literals(["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"])
 export const PutAmqpPolicyBody = Schema.Struct({

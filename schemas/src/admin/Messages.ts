@@ -32,7 +32,13 @@ export type RetainedView = typeof RetainedView.Type
 
 export const RetainedList = Schema.Struct({ messages: Schema.Array(RetainedSummary), more: Schema.Boolean })
 
-export const DelayedSummary = Schema.Struct({ id: Schema.String, dueMs: Schema.Number, ...messageFields })
+export const DelayedSummary = Schema.Struct({
+  id: Schema.String,
+  dueMs: Schema.Number,
+  /** Why the message is due and still waits. */
+  blockedBy: Schema.optional(Schema.String),
+  ...messageFields
+})
 export type DelayedSummary = typeof DelayedSummary.Type
 
 export const DelayedView = Schema.Struct({ ...DelayedSummary.fields, ...contentFields })

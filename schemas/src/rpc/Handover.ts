@@ -23,8 +23,10 @@ export type CarriedPeers = typeof CarriedPeers.Type
 
 /** A message on its way to an MQTT client. */
 const CarriedMessage = Schema.Struct({
-  /** A record batch of one message, in base64. It is empty if a message in flight is no longer stored. */
+  /** A record batch of one message, in base64. It is empty if there is an `index`, or if a message in flight is no longer stored. */
   batch: Text,
+  /** The position of that batch among the tenant's carried messages, which are records of their own. Since 0.11.0. */
+  index: Schema.optional(Int),
   qos: Schema.Literals([0, 1, 2]),
   retain: Schema.Boolean,
   subscriptionIds: Schema.optional(Schema.Array(Int)),

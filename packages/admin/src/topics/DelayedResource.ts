@@ -5,7 +5,7 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { deniesTopic } from "@effectmq/security/Authorizer"
 import { spacesOf } from "../http/AdminRequest.js"
 import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messages"
-import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
+import { type Delayed, type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
@@ -13,6 +13,12 @@ import { audited, done, notFound, ok, pathPart, tenant } from "../http/AdminRequ
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
 import { handle } from "../http/handle.js"
 import { messageContent, messageSummary } from "./RetainedResource.js"
+
+interface Found {
+  readonly delayed: Delayed
+  readonly entry: DelayedEntry
+  readonly suffix: string
+}
 
 /** Each shard group of a cluster counts its ids by itself, so there they end with the group's. */
 const storesOf = (tenantId: string) =>
@@ -24,12 +30,12 @@ const storesOf = (tenantId: string) =>
 /** The first `count` messages to fall due. At most twice as many are held and sorted at a time. */
 const soonestIn = (tenantId: string, count: number) =>
   Effect.gen(function* () {
-    const found: Array<{ readonly entry: DelayedEntry; readonly suffix: string }> = []
+    const found: Array<Found> = []
     let dueMsMax = Number.POSITIVE_INFINITY
     const cut = () => found.sort((left, right) => left.entry.dueMs - right.entry.dueMs).splice(count)
     for (const { delayed, suffix } of yield* storesOf(tenantId)) {
       yield* visitInSteps("admin.delayed", delayed.entries(), (entry) => {
-        if (entry.dueMs >= dueMsMax || found.push({ entry, suffix }) < 2 * count) return
+        if (entry.dueMs >= dueMsMax || found.push({ delayed, entry, suffix }) < 2 * count) return
         dueMsMax = cut()[0]?.entry.dueMs ?? dueMsMax
       })
     }
@@ -37,16 +43,17 @@ const soonestIn = (tenantId: string, count: number) =>
     return found
   })
 
-const summaryOf = ({ dueMs, id, message, scheduling }: DelayedEntry, suffix: string): DelayedSummary => {
+const summaryOf = ({ delayed, entry: { dueMs, id, message, scheduling }, suffix }: Found): DelayedSummary => {
   const summary = messageSummary(message)
-  return { id: id + suffix, dueMs, ...summary, publishedAtMs: scheduling?.receivedAtMs ?? summary.publishedAtMs }
+  const publishedAtMs = scheduling?.receivedAtMs ?? summary.publishedAtMs
+  return { id: id + suffix, dueMs, blockedBy: delayed.blockedBy(id), ...summary, publishedAtMs }
 }
 
 const listDelayed = handle(coreRoutes, "GET /delayed", function* (request) {
   const wished = yield* request.query()
   const entries = yield* soonestIn(wished.tenant, wished.limit + 1)
   return ok({
-    messages: entries.slice(0, wished.limit).map(({ entry, suffix }) => summaryOf(entry, suffix)),
+    messages: entries.slice(0, wished.limit).map(summaryOf),
     more: entries.length > wished.limit
   })
 })
@@ -65,12 +72,13 @@ const named = Effect.gen(function* () {
 const unknown = (id: string) => notFound(`delayed message ${id} not found`)
 
 const showDelayed = handle(coreRoutes, "GET /delayed/:id", function* () {
-  const { entry, suffix } = yield* named
+  const found = yield* named
+  const { entry } = found
   const { topic } = entry.message
   // Which queues the message of a delayed exchange is for is not known before it is due.
   const what = topic === exchangeTopic ? "the messages of delayed exchanges" : `the topic ${topic}`
   yield* checkMayRead(yield* tenant, what, (permissions) => topic !== exchangeTopic && permissions.subscribe(topic))
-  const view: DelayedView = { ...summaryOf(entry, suffix), ...messageContent(entry.message) }
+  const view: DelayedView = { ...summaryOf(found), ...messageContent(entry.message) }
   return ok(view)
 })
 

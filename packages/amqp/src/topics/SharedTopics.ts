@@ -4,6 +4,7 @@
  *
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
+import { blockedByAcl } from "@effectmq/messaging/delayed/Blocked"
 import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -314,11 +315,16 @@ class Joined implements SharedTopics {
     const given = waiting.publisher === self ? decodeDelayed(waiting.payload, this.space.time.nowMs()) : undefined
     const exchange = given && host?.topology.exchange(given.exchange)
     const isGone = !this.space.delayed.has(waiting.origin ?? "")
-    const drop = (): void => {
+    const finish = (error?: StorageError): void => {
       answered(undefined)
-      pending.done(undefined)
+      pending.done(error)
     }
-    if (host === undefined || given === undefined || exchange === undefined || isGone) return drop()
+    if (host === undefined || given === undefined || isGone) return finish()
+    if (exchange === undefined) {
+      this.space.delayed.droppedCount++
+      this.warn("a delayed message is dropped, because its exchange was deleted", { exchange: given.exchange })
+      return finish()
+    }
     let actor: Binder | undefined
     let diverted: Diverted | undefined
     try {
@@ -329,12 +335,8 @@ class Joined implements SharedTopics {
       return answered("unreadable")
     }
     if (actor !== undefined && !host.mayPublish(actor, exchange.name)) {
-      if (isSynced || metadata === undefined) {
-        this.warn("a delayed message is dropped, because its publisher has lost the right to the exchange", {
-          exchange: exchange.name
-        })
-        return drop()
-      }
+      const wasBlocked = this.space.delayed.blockedBy(waiting.origin ?? "") !== undefined
+      if (isSynced || wasBlocked || metadata === undefined) return finish(blockedByAcl)
       // Old metadata would make a new user or right look revoked.
       const onSuccess = (): void => {
         this.dueMessages.add((answeredAgain) => this.due(waiting, pending, answeredAgain, true))

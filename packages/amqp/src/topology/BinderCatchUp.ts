@@ -2,7 +2,8 @@
  * A node whose metadata lags does not know a new user or a new right yet. It would suspend that user's new binding of `amq.topic`, and skip
  * messages that are acknowledged. So such a node catches up with the metadata before the binding is confirmed.
  */
-import type { Binder, Binding } from "../exchanges/Binding.js"
+import type { Binding } from "../exchanges/Binding.js"
+import type { MayBind } from "./Binders.js"
 
 export class BinderCatchUp {
   private needsCatchUp = false
@@ -11,13 +12,13 @@ export class BinderCatchUp {
 
   /** `catchUp` calls back also if it fails, and has the bindings judged again. */
   constructor(
-    private readonly mayBind: (binder: Binder, routingKey: string) => boolean,
+    private readonly mayBind: MayBind,
     private readonly catchUp: (done: () => void) => void
   ) {}
 
   /** For a binding that a client is creating. */
-  note({ binders, routingKey }: Binding): void {
-    if (binders?.some((binder) => this.mayBind(binder, routingKey)) === false) this.needsCatchUp = true
+  note(binding: Binding): void {
+    if (binding.binders?.some((binder) => this.mayBind(binder, binding)) === false) this.needsCatchUp = true
   }
 
   /** Calls back, in order, once the bindings that were noted are judged on current metadata. */

@@ -1,13 +1,11 @@
 /**
- * A binding of `amq.topic` is a subscription of those who made it: it routes nothing while none of them may subscribe to its topics.
+ * A binding of `amq.topic` is a subscription of those who made it: it routes nothing while the ACL forbids its topics to all of them.
  */
 import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
-import { Actor } from "@effectmq/security/login/Actor"
-import { type AuthorizerService, mayUseName, type Permissions } from "@effectmq/security/Authorizer"
-import type { RightsPorts } from "@effectmq/security/login/Rights"
+import { type AuthorizerService, deniesName, deniesTopic, mayUseName } from "@effectmq/security/Authorizer"
+import { isStillAllowed } from "@effectmq/security/login/isStillAllowed"
 import { filterOfKey } from "@effectmq/schemas/RoutingKey"
-import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Binder, Binding } from "../exchanges/Binding.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 
@@ -28,31 +26,34 @@ export const boundAgain = ({ binders: before, ...known }: Binding, { binders: ad
   return { ...known, binders: [...added, ...others].slice(0, bindersMax) }
 }
 
-export interface Admission {
-  readonly ports: RightsPorts
-  /** Asks for the tenant's bindings to be judged again in a moment: no port reports that a ban has ended or a user is back. */
-  reviewSoon(tenant: string): void
-}
+export type MayBind = (binder: Binder, binding: Binding) => boolean
 
-/** The rights of users who have left bindings or delayed messages behind. They are judged as clients that are away. */
-export const absentRights = (authorizer: AuthorizerService, admission: Admission | undefined, tenant: string) => {
-  /** Undefined if the user is banned or deleted. */
-  const permissionsOf = ({ clientId, external, user }: Binder): Permissions | undefined => {
-    const subject = { principal: { tenant, user, external, superuser: false }, clientId, address: "", isAway: true }
-    if (admission === undefined) return authorizer.permissions(subject)
-    const actor = new Actor(admission.ports, subject)
-    const loss = actor.loss(agreedNowMs())
-    if (loss !== undefined) admission.reviewSoon(tenant)
-    return loss === undefined ? actor.permissions : undefined
-  }
-  return {
-    mayBind: (binder: Binder, routingKey: string): boolean => permissionsOf(binder)?.subscribe(filterOfKey(routingKey)) === true,
-    mayPublish: (publisher: Binder, exchange: string): boolean => {
-      const permissions = permissionsOf(publisher)
-      return permissions !== undefined && mayUseName(permissions, "publish", exchange)
-    }
-  }
-}
+/** The rights of users who have left bindings or delayed messages behind. */
+export const absentRights = (authorizer: AuthorizerService, tenant: string) => ({
+  mayBind: (binder: Binder, { destination, destinationKind, routingKey }: Binding): boolean => {
+    const filter = filterOfKey(routingKey)
+    return isStillAllowed(
+      authorizer,
+      { ...binder, tenant, user: binder.user },
+      {
+        isAllowed: (permissions) => permissions.subscribe(filter),
+        isDenied: (permissions) => deniesTopic(permissions, "subscribe", filter),
+        mayTakeOver: (permissions) =>
+          permissions.subscribe(filter) && mayUseName(permissions, "subscribe", destination, destinationKind),
+        recordsDenial: true
+      }
+    )
+  },
+  mayPublish: (publisher: Binder, exchange: string): boolean =>
+    isStillAllowed(
+      authorizer,
+      { ...publisher, tenant, user: publisher.user },
+      {
+        isAllowed: (permissions) => mayUseName(permissions, "publish", exchange, "exchange"),
+        isDenied: (permissions) => deniesName(permissions, "publish", exchange)
+      }
+    )
+})
 
 /** A binding is judged when a message first comes to it, and again after each change of rights. */
 export class Suspensions {
@@ -61,17 +62,17 @@ export class Suspensions {
   private readonly reported = new WeakSet<ReadonlyArray<Binder>>()
 
   constructor(
-    private readonly mayBind: (binder: Binder, routingKey: string) => boolean,
+    private readonly mayBind: MayBind,
     private readonly onSuspended?: (binding: Binding) => void
   ) {}
 
   has(binding: Binding): boolean {
-    const { binders, routingKey } = binding
+    const { binders } = binding
     if (binders === undefined) return false
     let isSuspended = this.verdicts.get(binders)
     if (isSuspended === undefined) {
       work.units += workUnits.method * binders.length
-      isSuspended = !binders.some((binder) => this.mayBind(binder, routingKey))
+      isSuspended = !binders.some((binder) => this.mayBind(binder, binding))
       this.verdicts.set(binders, isSuspended)
       if (!isSuspended) this.reported.delete(binders)
       else if (!this.reported.has(binders)) {

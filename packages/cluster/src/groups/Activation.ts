@@ -5,6 +5,7 @@ import type * as Semaphore from "effect/Semaphore"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
@@ -166,7 +167,13 @@ export class Activation implements ActiveGroup, LinkOwner {
       // A group that moves on at once must first restore the clients that it has been handed.
       if (nextEpoch !== undefined) yield* until(() => this.isServing || this.isLeaving || !handover.mayHaveReceived)
       if (!this.isServing || this.isLeaving) return
-      yield* handover.depart(nextEpoch, host.isStopping(), until, deadlineMs)
+      yield* handover.depart({
+        nextEpoch,
+        isNodeStopping: host.isStopping(),
+        isFinalized: isFinalized(host.metadata.image()),
+        until,
+        deadlineMs
+      })
     })
   }
 

@@ -75,17 +75,10 @@ export class GroupHandover implements Handover {
     })
   }
 
-  depart(
-    nextEpoch: number | undefined,
-    isNodeStopping: boolean,
-    until: Departure["until"],
-    deadlineMs: number
-  ): Effect.Effect<void> {
+  depart(given: Omit<Departure, "save">): Effect.Effect<void> {
     const departure: Departure = {
-      nextEpoch: this.engine === undefined ? undefined : nextEpoch,
-      isNodeStopping,
-      deadlineMs,
-      until,
+      ...given,
+      nextEpoch: this.engine === undefined ? undefined : given.nextEpoch,
       save: (name, record) => this.save(name, record)
     }
     return Effect.forEach(this.steps.splice(0), (step) => step(departure), { discard: true })

@@ -27,7 +27,7 @@ import {
   sealBatch,
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
-import { actorPorts } from "@effectmq/security/login/Actor"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import { decompressBatchAsync, repackBatch, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -142,7 +142,7 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
     const metadata = yield* Metadata
     const messaging = yield* Messaging
     const rules: HeldPorts["rules"] = {
-      mayWrite: mayWriteHeld(yield* actorPorts, () => messaging.recordRules()),
+      mayWrite: mayWriteHeld(yield* Authorizer, () => messaging.recordRules()),
       heldSettings: { bytesMax: "kafka.delayed.bytesMax", countMax: "kafka.delayed.countMax" },
       heldCountMax: () => options.current.delayed?.countMax ?? defaultLimits.countMax,
       heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax

@@ -1,5 +1,5 @@
 /**
- * Messages that are published later: `$delayed/<seconds>/<topic>`, and wills that wait. Kept in the compacted topic
+ * Messages that are published later: `$delayed/<seconds>/<topic>`, and those of delayed exchanges. Kept in the compacted topic
  * `__delayed` (key: id, no value once it is done), in memory as a heap by the time they are due.
  *
  * Invariants
@@ -7,6 +7,7 @@
  *   next start by its origin in the log. Where it is not there, nothing durable matched: then it may be published again, and at
  *   QoS 2 those who are connected get it only once its removal is durable.
  * - No message leaves the heap while one of the `jobs` is unfinished, so none overtakes a message that a job has yet to reach.
+ * - A due message that may not be published stays here as blocked. It does not hold up later messages.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -23,6 +24,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../collections/DueQueue.js"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { blockedByAcl } from "./Blocked.js"
 import { BytesUnderWay } from "./BytesUnderWay.js"
 import { delayedCodec } from "./delayedCodec.js"
 import { DoubtedMessages } from "./DoubtedMessages.js"
@@ -74,6 +76,10 @@ export const exchangePublisher = "\u0000amqp"
 /** How long a publish that failed waits for its next try. */
 const retryMs = 1000
 
+/** Each blocked message makes all of them wait this much longer for their next try, so that many cost no more time than a thousand. */
+const retryMsPerBlocked = 1
+const reportBlockedEveryMs = 60_000
+
 /** How often a pause checks whether the receivers have caught up. */
 const pauseCheckMs = 10
 
@@ -116,8 +122,15 @@ export class Delayed {
   private publishToExchange: typeof this.publish
   /** Fell due before their protocol had started. */
   private early: Array<DelayedEntry> = []
-  /** Whether its publisher may publish it still, asked as it is due; what may not be goes. */
-  mayPublish: ((message: Message, scheduling: Scheduling) => boolean) | undefined
+  /** Why each blocked message cannot be published. */
+  private readonly causesByBlockedId = new LargeMap<string, StorageError>()
+  /** Whether the publisher of a due message, or of another shard group's will, still has the right to publish it. */
+  mayPublish: ((message: Message, scheduling: Scheduling, isWill?: boolean) => boolean) | undefined
+  /** Is called when a message becomes blocked, at most once a minute. */
+  onBlocked: ((entry: DelayedEntry, cause: string) => void) | undefined
+  /** Due messages that were dropped: their exchange is gone, or they were blocked and had expired or had QoS 0. */
+  droppedCount = 0
+  private reportedBlockedAtMs = Number.NEGATIVE_INFINITY
   /** Brings this node's metadata up to date. Old metadata would make a new user or a new right look revoked. */
   catchUp: ((done: (isCurrent: boolean) => void) => void) | undefined
   /** Tells this store from those of other shard groups, which give the same ids. Without it, due messages get no source ids here. */
@@ -214,6 +227,15 @@ export class Delayed {
 
   get count(): number {
     return this.entriesById.size
+  }
+
+  get blockedCount(): number {
+    return this.causesByBlockedId.size
+  }
+
+  /** Why the message is due and cannot be published. */
+  blockedBy(id: string): string | undefined {
+    return this.causesByBlockedId.get(id)?.message
   }
 
   get isIdle(): boolean {
@@ -314,6 +336,7 @@ export class Delayed {
     if (entry === undefined) return false
     this.sizeBytes -= entry.sizeBytes
     this.overheadBytes -= entry.overheadBytes
+    this.causesByBlockedId.delete(id)
     if (this.retried.delete(id)) this.retriedBytes -= entry.sizeBytes
     return this.entriesById.delete(id)
   }
@@ -395,7 +418,7 @@ export class Delayed {
     if (this.doubted.has(message.publisher)) return this.doubted.add(message.publisher, entry)
     // An exchange checks the rights of its publishers by itself.
     if (message.publisher !== exchangePublisher && scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
-      if (isCurrent) return void this.cancel(id)
+      if (isCurrent || this.causesByBlockedId.has(id)) return this.block(entry, blockedByAcl)
       return this.doubted.add(message.publisher, entry)
     }
     if (this.groupId !== undefined && isNumberedId(id)) {
@@ -418,6 +441,25 @@ export class Delayed {
       this.retried.size < Math.min(retriedMax, countMax * retriedShare) &&
       this.retriedBytes + sizeBytes <= bytesMax * retriedShare
     )
+  }
+
+  /** Keeps a due message for a later try. A message of QoS 0, which nobody has acknowledged, and an expired one are dropped instead. */
+  block(entry: DelayedEntry, cause: StorageError): void {
+    const { id, message } = entry
+    const nowMs = this.time.nowMs()
+    if (!this.entriesById.has(id)) return
+    if (message.qos === 0 || message.isExpired(nowMs)) return this.drop(id)
+    if (!this.causesByBlockedId.has(id) && Math.abs(nowMs - this.reportedBlockedAtMs) >= reportBlockedEveryMs) {
+      this.reportedBlockedAtMs = nowMs
+      this.onBlocked?.(entry, cause.message)
+    }
+    this.causesByBlockedId.set(id, cause)
+    this.queue.push(nowMs + retryMs + this.blockedCount * retryMsPerBlocked, id)
+    this.arm()
+  }
+
+  private drop(id: string): void {
+    if (this.cancel(id)) this.droppedCount++
   }
 
   /** The publish failed, or that it was done: it is tried again. */

@@ -4,11 +4,13 @@
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message } from "../messages/Message.js"
 import type { Acknowledger } from "../routing/Publish.js"
+import { isBlocking } from "./Blocked.js"
 
 /** What a publish needs of the store that holds its message. */
 export interface FiringStore<Entry> {
   fired(bytes: number): void
   again(entry: Entry, message: Message): void
+  block(entry: Entry, cause: StorageError): void
   cancel(id: string, done?: (error: StorageError | undefined) => void): boolean
 }
 
@@ -29,6 +31,7 @@ export class Firing<Entry extends { readonly id: string }> implements Acknowledg
   acknowledged(_token: number, error: StorageError | undefined, _matched: number, source: number): void {
     const { delayed, deliver, entry, message } = this
     delayed.fired(this.bytes)
+    if (error !== undefined && isBlocking(error)) return delayed.block(entry, error)
     // In the log it has reached whoever must get it once: what else failed is not worth doing that again.
     const isLogged = source >= 0 && message.qos === 2
     if (error !== undefined && !isLogged) {

@@ -28,8 +28,8 @@ import {
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import { Actor } from "@effectmq/security/login/Actor"
-import type { RightsPorts } from "@effectmq/security/login/Rights"
+import { type AuthorizerService, deniesTopic } from "@effectmq/security/Authorizer"
+import { isStillAllowed } from "@effectmq/security/login/isStillAllowed"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -39,6 +39,7 @@ import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { Delayed, type DelayedEntry, delayedPrefix } from "./Delayed.js"
+import { blockedByAcl, blockedLine } from "./Blocked.js"
 import { BytesUnderWay } from "./BytesUnderWay.js"
 import { Message } from "../messages/Message.js"
 import type { Acknowledger } from "../routing/Publish.js"
@@ -71,16 +72,22 @@ export interface HeldPorts {
   run(effect: Effect.Effect<unknown>): void
 }
 
-/** Checks the bans and rights of a record's owner when the record is due. As for a new record, the rewritten MQTT topic decides. */
+/** Checks the rights of a record's owner when the record is due. As for a new record, the rewritten MQTT topic decides. */
 export const mayWriteHeld =
-  (rights: RightsPorts, recordRules: () => PublishRules): NonNullable<HeldRules["mayWrite"]> =>
-  (topic, { clientId, ...identity }, { key }) => {
+  (authorizer: AuthorizerService, recordRules: () => PublishRules): NonNullable<HeldRules["mayWrite"]> =>
+  (topic, owner, { key }) => {
     const { mqttFilter, name, tenant } = topic
-    const actor = new Actor(rights, { principal: { tenant, ...identity, superuser: false }, clientId, address: "", isAway: true })
-    const { permissions } = actor
-    if (actor.loss(systemTime.nowMs()) !== undefined || !mayWriteTopic(permissions, topic)) return false
-    if (mqttFilter === undefined) return true
-    return recordRules().judge(streamTopicOf(mqttFilter, name, streamKeyOf({ key })), { permissions }).refusal === undefined
+    const mqttTopic = mqttFilter === undefined ? undefined : streamTopicOf(mqttFilter, name, streamKeyOf({ key }))
+    return isStillAllowed(
+      authorizer,
+      { ...owner, tenant, user: owner.user },
+      {
+        isAllowed: (permissions) =>
+          mayWriteTopic(permissions, topic) &&
+          (mqttTopic === undefined || recordRules().judge(mqttTopic, { permissions }).refusal === undefined),
+        isDenied: (permissions) => deniesTopic(permissions, "publish", mqttTopic ?? name)
+      }
+    )
   }
 
 const defaultCountMax = 1_000_000
@@ -128,6 +135,10 @@ export class HeldRecords {
       yield* visitInSteps("messaging.held-records", delayed.entries(), ({ id, message, scheduling }) =>
         held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
       )
+      delayed.onBlocked = ({ message, scheduling }, cause) => {
+        const fields = { tenant, topic: targetOf(message).topic, user: scheduling?.user, cause }
+        ports.run(Effect.annotateLogs(Effect.logWarning(blockedLine), fields))
+      }
       delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
@@ -221,7 +232,9 @@ export class HeldRecords {
         this.committing.remove(bytes)
         leave()
       })
-    return Effect.acquireUseRelease(turn, () => this.append(message), end)
+    const denial = refused("unavailable", "the ACL forbids the topic to the sender of the message, so its transaction stays open")
+    const commit = Effect.flatMap(this.append(message), (isAllowed) => (isAllowed ? Effect.void : Effect.fail(denial)))
+    return Effect.acquireUseRelease(turn, () => commit, end)
   }
 
   private noteCommit(key: string): void {
@@ -259,7 +272,8 @@ export class HeldRecords {
     if (this.leaving.has(id)) return again({ message: "it is being resolved" })
     if (!this.checks.delete(id)) {
       const appended = Effect.andThen(this.confirmOwnership(), this.append(message))
-      return this.ports.run(Effect.match(this.leave(id, this.inTurn(appended)), { onFailure: again, onSuccess: () => done() }))
+      const onSuccess = (isAllowed: boolean) => done(isAllowed ? undefined : blockedByAcl)
+      return this.ports.run(Effect.match(this.leave(id, this.inTurn(appended)), { onFailure: again, onSuccess }))
     }
     const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
     this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, topic: targetOf(message).topic }))
@@ -270,23 +284,24 @@ export class HeldRecords {
     return Effect.mapError(requireOwnership(this.ports.ownership ?? soleOwnership, "confirmed"), unavailable)
   }
 
-  /** The record of a deleted topic is dropped, and so is one whose owner has lost the right to the topic. */
-  private append(message: Message): Effect.Effect<void, ConsumerRefused> {
+  /** Returns false if the ACL forbids the topic to the record's owner. The record of a deleted topic goes with its topic. */
+  private append(message: Message): Effect.Effect<boolean, ConsumerRefused> {
     return Effect.gen({ self: this }, function* () {
       const { metadata, rules, writers } = this.ports
       const { owner, partition, topic: name, topicId } = targetOf(message)
       const record = unpackRecord(message.payload)
       const isDenied = (topic: Topic) => owner !== undefined && rules.mayWrite?.(topic, owner, record) === false
       let topic = topicWithId(metadata.image(), this.tenant, name, topicId)
-      // Old metadata would make a new topic look deleted, and a new user or right look revoked.
-      if (topic === undefined || isDenied(topic)) topic = topicWithId(yield* metadata.sync, this.tenant, name, topicId)
-      if (topic === undefined) return
-      if (isDenied(topic)) {
-        const line = Effect.logInfo("a delayed message is dropped, because its sender has lost the right to the topic")
-        return yield* Effect.annotateLogs(line, { tenant: this.tenant, topic: name, user: owner?.user })
+      if (topic === undefined || isDenied(topic)) {
+        if (topic !== undefined && this.delayed.blockedBy(message.origin ?? "") !== undefined) return false
+        // Old metadata would make a new topic look deleted, and a new user or right look revoked.
+        topic = topicWithId(yield* metadata.sync, this.tenant, name, topicId)
+        if (topic === undefined) return true
+        if (isDenied(topic)) return false
       }
       const sourceId = sourceIdOf("held", message.origin ?? "", crc32c(message.payload))
       yield* writers.appendOne(topic, partition, { ...record, timestampMs: systemTime.nowMs() }, sourceId)
+      return true
     }).pipe(Effect.mapError(unavailable))
   }
 }

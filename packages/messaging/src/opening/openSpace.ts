@@ -15,6 +15,7 @@ import type { PeerGroups } from "../cluster/PeerGroups.js"
 import { peersTopic } from "../cluster/PeerStore.js"
 import { openPeerStore } from "../cluster/openPeerStore.js"
 import { RouteTable, type RouteTimer } from "../routing/core/RouteTable.js"
+import { blockedLine } from "../delayed/Blocked.js"
 import { Delayed, type DelayedLimits } from "../delayed/Delayed.js"
 import { GroupStore } from "../shared/GroupStore.js"
 import type { FeedQueues } from "../log/LogFeed.js"
@@ -83,6 +84,8 @@ export const openSpace = (tenant: string, parts: OpeningParts): Effect.Effect<Te
     const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options().delayed)
     delayed.isHeapFull = retained.isHeapFull
     delayed.groupId = groupId
+    delayed.onBlocked = ({ id, message }, cause) =>
+      run(Effect.annotateLogs(Effect.logWarning(blockedLine), { tenant, id, topic: message.topic, cause }))
     delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
     const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
     const positions = yield* StreamPositions.open(yield* shard("__streams"), time)

@@ -31,6 +31,7 @@ import { propertiesOfHeaders } from "../messages/MessageHeaders.js"
 import { Messaging, type MessagingService } from "../Messaging.js"
 import { makePipeline, type Pipeline } from "../pipeline/Pipeline.js"
 import { TopicDraft } from "../pipeline/TopicDraft.js"
+import { type Acknowledger, retainedLimitReached } from "../routing/Publish.js"
 import type { SpaceHolder } from "../space/SpaceHolder.js"
 import type { TenantSpace } from "../space/TenantSpace.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -42,6 +43,24 @@ type Queued = readonly [Sender, Destination, Content, PublishDone]
 const empty = Buffer.alloc(0)
 /** Messages routed in one turn of the event loop. */
 const turnMax = 4096
+
+/** A destination that refuses the message is final, because a retry would repeat the message for all other destinations. */
+class Outcome implements Acknowledger {
+  private refusal: string | undefined
+
+  constructor(private readonly done: PublishDone) {}
+
+  refused(_token: number, reason: string): void {
+    this.refusal = reason
+  }
+
+  acknowledged(_token: number, error: StorageError | undefined): void {
+    const { done, refusal } = this
+    if (refusal !== undefined && (error === undefined || error === retainedLimitReached))
+      done({ code: "invalid", reason: refusal })
+    else done(error && writeFailed(error.message, outcomeOf(error)))
+  }
+}
 
 const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, content, done]: Queued): void => {
   const { retain = false, topic: destination } = to as MqttDestination
@@ -77,8 +96,9 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     message = draft.result()
     message.sourceId = sourceId
   }
-  const acknowledged = (_: number, error: StorageError | undefined) => done(error && writeFailed(error.message, outcomeOf(error)))
-  space.publish(message, isDurable ? { acknowledged } : undefined)
+  if (isDurable && message.retain && space.refusesRetained(message))
+    return done({ code: "invalid", reason: retainedLimitReached.message })
+  space.publish(message, isDurable ? new Outcome(done) : undefined)
   if (!isDurable) done(undefined)
 }
 

@@ -65,6 +65,9 @@ export const broadcastQueueFull = definiteError({
   message: "too many messages are waiting for their subscribers: see mqtt.broadcast.bytesMax"
 })
 
+/** For a retained message that a limit keeps out. */
+export const retainedLimitReached = definiteError({ reason: "full", message: "a limit of retained messages is reached" })
+
 export class PendingPublish implements LogEntry {
   /** Appends that have not committed yet. */
   waiting = 0

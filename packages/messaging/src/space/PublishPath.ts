@@ -8,6 +8,7 @@
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { reserveReached } from "@effectmq/storage/shards/withinReserve"
 import type { Streams } from "../bound/Streams.js"
+import { blockedByRetainedLimit } from "../delayed/Blocked.js"
 import type { Delayed } from "../delayed/Delayed.js"
 import { CrowdSnapshots } from "../delivery/CrowdSnapshots.js"
 import { LiveDeliveries, type Publication } from "../delivery/LiveDeliveries.js"
@@ -43,6 +44,7 @@ interface Space {
   readonly peers: SpacePeers | undefined
   readonly counters: SpaceCounters
   readonly time: Time
+  refusesRetained(message: Message): boolean
 }
 
 /** Whether QoS 1 and 2 have other receivers than live subscribers and stored topics. */
@@ -172,6 +174,8 @@ export class PublishPath {
 
   /** Delayed messages that fill the queue of a crowd are paused like a publisher. */
   publishDue(message: Message, acknowledger: Acknowledger): void {
+    if (message.retain && message.qos > 0 && this.space.refusesRetained(message))
+      return acknowledger.acknowledged(0, blockedByRetainedLimit, 0, -1, -1)
     this.publish(message, acknowledger, 0)
     const congestion = this.live.congestion()
     if (congestion === undefined) return

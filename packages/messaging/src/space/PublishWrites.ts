@@ -16,7 +16,7 @@ import type { StreamBinding } from "../routing/core/StreamBinding.js"
 import { isNodeFigure } from "../topics/core/TopicFilter.js"
 import { delayedPrefix } from "../delayed/Delayed.js"
 import type { Message } from "../messages/Message.js"
-import { type Acknowledger, PendingPublish } from "../routing/Publish.js"
+import { type Acknowledger, PendingPublish, retainedLimitReached } from "../routing/Publish.js"
 import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
 import type { RetainedWritten, SpacePeers } from "../SpacePeers.js"
@@ -204,7 +204,8 @@ export class PublishWrites {
     publish.waiting++
     if (owners !== undefined) {
       const written: RetainedWritten = (error, isRefused) => {
-        if (isRefused) publish.refused("a limit of retained messages is reached", true)
+        if (isRefused) publish.refused(retainedLimitReached.message, true)
+        if (isRefused && !isRetriedByTimer(publish)) return publish.done(error ?? retainedLimitReached)
         if (error !== tooManyRemovals || !isRetriedByTimer(publish)) return publish.done(error)
         // After a failure, the message would be delivered again every second until the outage ends.
         owners.noteDropped(message, error)

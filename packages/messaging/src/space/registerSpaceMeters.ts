@@ -47,6 +47,16 @@ export const registerSpaceMeters = (
   )
   counter("retained_refused", "Retained messages refused at a limit", ({ retained }) => retained.refusedCount)
   gauge("delayed_messages", "Pending delayed messages", ({ delayed }) => delayed.count)
+  gauge(
+    "delayed_blocked",
+    "Due messages that the ACL or a limit of retained messages holds back",
+    ({ delayed }) => delayed.blockedCount
+  )
+  counter(
+    "delayed_dropped",
+    "Due messages dropped: their exchange is gone, or they are blocked and expired or of QoS 0",
+    ({ delayed }) => delayed.droppedCount
+  )
   gauge("delayed_bytes", "Size of pending delayed messages, with topics and properties", ({ delayed }) => delayed.bytes)
   return (closed) => {
     for (const keep of keepers) keep(closed)

@@ -5,7 +5,6 @@
  */
 import type { Departure, Handover } from "@effectmq/cluster/ShardGroups"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
-import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { CarriedSession } from "@effectmq/schemas/rpc/Handover"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
@@ -17,19 +16,9 @@ import { willOriginOf } from "../sessions/core/Origins.js"
 import * as Records from "../sessions/core/SessionRecords.js"
 import type { SessionRegistry } from "../sessions/SessionRegistry.js"
 import { makeSession } from "../persistence/makeSession.js"
-import {
-  attachWithDeliveries,
-  carriedBytesOf,
-  carriedDeliveriesOf,
-  carriedMessageOf,
-  isCovered,
-  messageOf
-} from "./CarriedDeliveries.js"
+import { attachWithDeliveries, carriedDeliveriesOf, isCovered } from "./CarriedDeliveries.js"
+import { CarryingRoom, MessageSaver, recordBytesMax, takeMessages } from "./CarriedMessages.js"
 import { ParkedClient, type Parking } from "./ParkedClient.js"
-
-/** A record must fit into one batch, and all records into the engine `memory`. */
-const recordBytesMax = 12 * 1024 * 1024
-const waitingBytesMax = 64 * 1024 * 1024
 
 const nameOf = (tenant: string): string => `mqtt/${tenant}`
 const textOf = (bytes: Buffer): string => bytes.toString("base64")
@@ -47,7 +36,7 @@ const cleanOf = (session: Session): CarriedSession["clean"] => ({
       : textOf(Records.encodeProgress({ ...session.progress(), positions: [], inflight: [] }))
 })
 
-const encode = (parked: ParkedClient, waiting: ReadonlyArray<Delivery>, builder: RecordBatchBuilder): Buffer => {
+const encode = (parked: ParkedClient, waiting: ReadonlyArray<Delivery>, saver: MessageSaver): Buffer => {
   const { receiveMaximum, session } = parked
   const carried: CarriedSession = {
     clientId: session.clientId,
@@ -56,8 +45,8 @@ const encode = (parked: ParkedClient, waiting: ReadonlyArray<Delivery>, builder:
     address: session.address,
     receiveMaximum,
     resting: [...session.subscriptions].flatMap(([text, { isResting }]) => (isResting ? [text] : [])),
-    waiting: waiting.map((delivery) => carriedMessageOf(delivery, builder)),
-    inflight: session.outbound.inflightCount === 0 ? undefined : carriedDeliveriesOf(parked, builder),
+    waiting: waiting.map((delivery) => saver.save(delivery)),
+    inflight: session.outbound.inflightCount === 0 ? undefined : carriedDeliveriesOf(parked, saver),
     clean: session.durable ? undefined : cleanOf(session)
   }
   return Buffer.from(JSON.stringify(carried))
@@ -66,18 +55,16 @@ const encode = (parked: ParkedClient, waiting: ReadonlyArray<Delivery>, builder:
 /** To be run once nothing is published in the group any more. */
 export const saveParked = (parking: Parking, departure: Departure): Effect.Effect<void> =>
   Effect.gen(function* () {
-    const builder = new RecordBatchBuilder()
+    const saversByTenant = new Map<string, MessageSaver>()
     const dropped = { clients: 0, messages: 0 }
-    let roomBytes = waitingBytesMax
+    const room = new CarryingRoom(departure)
     yield* visitInSteps("mqtt.carried-sessions", parking.clients, (parked) => {
       const { context, outbound } = parked.session
       const waiting = [...parked.waiting, ...outbound.takeFromQueue(({ source }) => source === notStored)]
-      const bytes = carriedBytesOf(waiting)
-      const record = bytes > Math.min(roomBytes, recordBytesMax) ? undefined : encode(parked, waiting, builder)
-      if (record !== undefined && record.length <= recordBytesMax) {
-        roomBytes -= bytes
-        return departure.save(nameOf(context.space.tenant), record)
-      }
+      const { tenant } = context.space
+      const saver = saversByTenant.getOrInsertComputed(tenant, () => new MessageSaver(departure, tenant))
+      const record = room.take([...outbound.inOrder(), ...waiting]) ? encode(parked, waiting, saver) : undefined
+      if (record !== undefined && record.length <= recordBytesMax) return departure.save(nameOf(tenant), record)
       dropped.clients++
       for (const { group, source } of [...waiting, ...outbound.inOrder()]) {
         dropped.messages++
@@ -116,8 +103,9 @@ const sessionOf = (carried: CarriedSession, ...[context, registry, wills]: Param
 
 export const restoreParked =
   (parking: Parking, handover: Handover): RestoreParked =>
-  (context, registry, wills) =>
-    visitInSteps("mqtt.carried-sessions", handover.take(nameOf(context.space.tenant)), (record) => {
+  (context, registry, wills) => {
+    const messageOf = takeMessages(handover, context.space.tenant)
+    return visitInSteps("mqtt.carried-sessions", handover.take(nameOf(context.space.tenant)), (record) => {
       const carried = parseChecked(CarriedSession, record)
       const session = sessionOf(carried, context, registry, wills)
       if (session === undefined) return
@@ -125,7 +113,7 @@ export const restoreParked =
       session.address = carried.address
       registry.connect(session, parked, carried.connectedAtMs)
       for (const text of carried.resting) session.rest(text)
-      attachWithDeliveries(parked, carried.inflight ?? [])
+      attachWithDeliveries(parked, carried.inflight ?? [], messageOf)
       for (const waiting of carried.waiting) {
         const { group, qos, retain: retainAsPublished, subscriptionIds } = waiting
         const match = {
@@ -141,3 +129,4 @@ export const restoreParked =
         if (message !== undefined) session.outbound.deliver(message, match)
       }
     })
+  }

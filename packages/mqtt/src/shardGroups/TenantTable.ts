@@ -9,7 +9,8 @@ import type { SpaceHolder } from "@effectmq/messaging/space/SpaceHolder"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { sameData } from "@effectmq/schemas/config/Live"
-import type { AuthorizerService } from "@effectmq/security/Authorizer"
+import { type AuthorizerService, deniesTopic } from "@effectmq/security/Authorizer"
+import { isStillAllowed } from "@effectmq/security/login/isStillAllowed"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { thresholds } from "@effectmq/runtime/Thresholds"
@@ -349,9 +350,20 @@ export class TenantTable {
         },
         deadline: (session, now) => registry.deadline(session, now)
       }
-      space.delayed.mayPublish = (message, { external, user }) => {
-        const publisher = { clientId: message.publisher, user, external, address: "" }
-        return context.mayPublish(publisher, message)
+      space.delayed.mayPublish = (message, { external, user }, isWill) => {
+        const { publisher: clientId, retain, topic } = message
+        if (isWill === true) return context.mayPublish({ clientId, user, external, address: "" }, message)
+        return (
+          this.authorizer === undefined ||
+          isStillAllowed(
+            this.authorizer,
+            { tenant, user, external, clientId },
+            {
+              isAllowed: (permissions) => permissions.publish(topic, retain),
+              isDenied: (permissions) => deniesTopic(permissions, "publish", topic)
+            }
+          )
+        )
       }
       const registry: SessionRegistry = new SessionRegistry(context, this.restore)
       space.attachClients({ nodeName: options.nodeName, clientOf: (clientId) => registry.sessionsByClientId.ifAwake(clientId) })

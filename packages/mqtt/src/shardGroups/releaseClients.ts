@@ -11,7 +11,8 @@ import { ClientConnection } from "../connections/core/ClientConnection.js"
 import type { ConnectionContext } from "../connections/core/ConnectionContext.js"
 import type { Delivery } from "../sessions/core/outbound/Delivery.js"
 import type { TenantTable } from "./TenantTable.js"
-import { canCarry, carriedBytesOf, heldBytesOf } from "../handover/CarriedDeliveries.js"
+import { canCarry } from "../handover/CarriedDeliveries.js"
+import { CarryingRoom, carriedDeliveriesIn } from "../handover/CarriedMessages.js"
 import { canMove, park } from "../handover/moveConnection.js"
 import type { Parking } from "../handover/ParkedClient.js"
 
@@ -27,10 +28,6 @@ const recallMsMax = 2000
 const msPerClient = 0.05
 /** How long a departure waits for the write or the will that precedes a CONNACK, and for the write that precedes a PUBLISH. */
 const readyMsMax = 2000
-/** The messages that move with one such session, and with all of a group. A client that holds more gives them back as it is disconnected. */
-const carriedBytesMax = { client: 4 * 1024 * 1024, group: 32 * 1024 * 1024 }
-/** The queues that fit into the saved sessions. A client with a longer one is disconnected, so its shared messages go to other members. */
-const queuedBytesMax = { client: 8 * 1024 * 1024, group: 64 * 1024 * 1024 }
 const lookMs = 4
 
 export interface DepartingGroup {
@@ -82,17 +79,16 @@ const tooLongToMove = "disconnected a client whose queue is too long to move"
  * Ends the sessions whose queues have grown too long since they were parked. The shared messages of an ended session may go to another parked
  * one, so the check is repeated until all the rest fit.
  */
-const endOversized = ({ context, parking }: DepartingGroup): Effect.Effect<void> =>
+const endOversized = ({ context, parking }: DepartingGroup, departure: Departure): Effect.Effect<void> =>
   Effect.gen(function* () {
     for (let count = Number.POSITIVE_INFINITY; parking.clients.size < count;) {
-      let roomBytes = queuedBytesMax.group
+      const room = new CarryingRoom(departure)
       count = parking.clients.size
       yield* visitInSteps("mqtt.release-clients", parking.clients, (parked) => {
         const { clientId, context: own } = parked.session
-        const bytes = heldBytesOf(parked.session) + carriedBytesOf(parked.waiting)
-        if (bytes <= Math.min(roomBytes, queuedBytesMax.client)) return (roomBytes -= bytes)
-        context.log("info", tooLongToMove, { clientId, bytes }, own.space.tenant)
-        return parked.end(ReasonCode.serverShuttingDown)
+        if (room.take(carriedDeliveriesIn(parked.session, parked.waiting))) return
+        context.log("info", tooLongToMove, { clientId }, own.space.tenant)
+        parked.end(ReasonCode.serverShuttingDown)
       })
     }
   })
@@ -134,19 +130,17 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     if (nextEpoch === undefined || follow === undefined) return
 
     const recalled: Array<ClientConnection> = []
-    let queueRoomBytes = queuedBytesMax.group
+    const room = new CarryingRoom(departure)
     const release = (client: ClientConnection): void => {
       const { connection } = client
       const wayBack = relay?.wayBack(connection)
       const separate = () => {
         if (!canPark(client) || client.admission?.tenant.isClosed() === true) return disconnect(client)
         // The deferred packets of a parked client leave with its connection, so only a disconnection here can still handle them.
-        const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
-        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) {
-          context.log("info", tooLongToMove, { clientId: client.clientId, bytes }, client.session?.context.space.tenant)
+        if (client.session !== undefined && !room.take(carriedDeliveriesIn(client.session))) {
+          context.log("info", tooLongToMove, { clientId: client.clientId }, client.session.context.space.tenant)
           return disconnect(client)
         }
-        queueRoomBytes -= bytes
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
           if (wayBack !== undefined) {
@@ -186,12 +180,8 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     // Each of the two waits leaves half of the remaining time to the steps after it.
     const limited = (msMax: number) => Math.min(msMax + extraMs, (departure.deadlineMs - performance.now()) / 2)
     yield* lookUntil(context, limited(acknowledgeMsMax), releaseIdle)
-    let roomBytes = carriedBytesMax.group
     yield* visitInSteps("mqtt.release-clients", busy, (client) => {
-      const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
-      if (bytes > Math.min(roomBytes, carriedBytesMax.client) || !client.isMoving || !mayStay(client) || !canPark(client)) return
-      roomBytes -= bytes
-      release(client)
+      if (client.isMoving && mayStay(client) && canPark(client)) release(client)
     })
     const areBack = Effect.sync(() => {
       while (recalled.at(-1)?.state === "closing") recalled.pop()
@@ -208,6 +198,6 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       )
       disconnect(client)
     })
-    yield* endOversized(parts)
+    yield* endOversized(parts, departure)
     yield* settle
   })

@@ -65,7 +65,7 @@ export const groupRules = ({
       yield* writers.appendOne(target, 0, toRecord(message, agreedNowMs()), sourceId)
       deadLetters.value++
     }),
-  mayWrite: mayWriteHeld(rights, recordRules),
+  mayWrite: mayWriteHeld(rights.authorizer, recordRules),
   groupsMax: () => settings.current["rocketmq.groups.countMax"],
   offsetsMax: () => settings.current["rocketmq.groups.offsetsMax"],
   unacknowledgedMax: () => capacities.max("rocketmq.groups.unacknowledgedMax"),

@@ -1,9 +1,10 @@
 /**
  * `/rules`.
  */
-import { audited, badRequest, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, badRequest, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RuleView } from "@effectmq/schemas/admin/Rules"
@@ -13,8 +14,9 @@ import { type Rule, type RuleAction, rules } from "@effectmq/schemas/metadata/Ru
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { NodeRules } from "../engine/NodeRules.js"
+import { ownDeadLettersOfRule } from "../jobs/deadLetterTopics.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
-import { createTopic, existingTopic, runOf } from "./topics.js"
+import { createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
 
 const signingKeyBytes = 16
 
@@ -47,12 +49,22 @@ const checkAction = (tenantId: string, action: RuleAction, hasSubject: (subject:
     return yield* Effect.fail(badRequest(`the connector ${name} has a source of its own`))
   })
 
+/** The first dead letter would take over a user's topic of that name, and close it to its clients. */
+const checkOwnDeadLetters = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const topic = topicOf(metadata.image(), tenantId, ownDeadLettersOfRule(metadata.image(), tenantId, name).name)
+    if (topic === undefined || isConnectors(topic)) return Effect.void
+    const message = `the topic ${topic.name} exists and is not a rule's: name it or another topic for the dead letters`
+    return Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
+  })
+
 const putRule = handle(ruleRoutes, "PUT /rules/:name", function* (request) {
   const { before, keepsPause, name, tenantId } = yield* target(rules)
   const { start, ...given } = yield* request.body()
   const wished = keepsPause && before !== undefined ? { ...given, isPaused: before.value.isPaused } : given
   const { engine, rule } = yield* compiled(wished)
   yield* checkUser(tenantId, wished.user)
+  if (before === undefined && wished.deadLetterTopic === undefined) yield* checkOwnDeadLetters(tenantId, name)
   const hasSubject = (subject: string) => engine.hasSubject(tenantId, subject)
   const conditions = yield* Effect.forEach(wished.actions, (action) => checkAction(tenantId, action, hasSubject))
   const read = rule.query.sources.flatMap((source) => (source.is === "topic" ? [source.name] : []))

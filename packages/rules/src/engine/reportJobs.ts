@@ -9,7 +9,7 @@ import { streamTopicOf, streamTopicsOf } from "@effectmq/metadata/core/placement
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, copiedHistoryOf, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { connectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
-import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
+import { type RuleAction, ruleDeadLetterTopicOf, rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -58,7 +58,7 @@ const outputsOf = (image: Image, { job: { kind, name, settings, tenant } }: Work
     return topicsWithFilter(image).flatMap((topic) => (topic.tenant === tenant && mayOverlap(topic, filter) ? [topic.name] : []))
   }
   const written = kind === "rule" ? (Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? []) : []
-  return fewOrAll(written.concat(settings.deadLetterTopic ?? []))
+  return fewOrAll(written.concat(settings.deadLetterTopic ?? ruleDeadLetterTopicOf(name)))
 }
 
 const fewOrAll = (outputs: ReadonlyArray<string>): ReadonlyArray<string> => {

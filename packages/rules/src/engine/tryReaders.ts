@@ -26,11 +26,7 @@ const run = (rule: RunningRule, { fields, headers, payload }: Arrival): Outcome 
     const outputs = compiled.render(frame, results, job.chainOf(input.header(chainHeader), payload))
     return { verdict: "passes", detail: outputs.length === 1 ? "1 output" : `${outputs.length} outputs`, outputs }
   } catch (error) {
-    const { deadLetterTopic } = job.settings
-    return without(
-      "skips",
-      `fails: ${messageOf(error)}${deadLetterTopic === undefined ? "" : `; a dead letter goes to ${deadLetterTopic}`}`
-    )
+    return without("skips", `fails: ${messageOf(error)}; a dead letter goes to ${job.deadLetters.name}`)
   }
 }
 

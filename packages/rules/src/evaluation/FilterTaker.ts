@@ -13,7 +13,7 @@ import type { Frame } from "../core/Frame.js"
 import { eventInput, MessageInput } from "../core/Inputs.js"
 import type { Source } from "../core/Source.js"
 import { outageOf } from "../Connector.js"
-import type { Evaluated, RunningRule } from "./RunningRule.js"
+import type { Evaluated, Origin, RunningRule } from "./RunningRule.js"
 import { isHandledAtSource } from "../jobs/secondSite.js"
 
 type Filter = Extract<Source, { readonly is: "filter" }>
@@ -53,7 +53,8 @@ export class FilterTaker implements MessageTaker {
       if (isHandled === true) return pending.done(undefined)
       if (isHandled === "unknown") return this.takeLater(message, pending)
     }
-    if (rule.job.sender.permissions !== undefined && this.isRefused()) return pending?.done(undefined)
+    const refusal = rule.job.sender.permissions === undefined ? undefined : rule.refusalOfFilter(source)
+    if (refusal !== undefined) return this.refuse(message, pending, refusal)
     if (lastInput?.message !== message) lastInput = new MessageInput(message, this.space)
     const input = lastInput
     const frame = rule.frameOf(
@@ -66,16 +67,21 @@ export class FilterTaker implements MessageTaker {
     indirectWork.units += (evaluated === undefined ? 2 : 32) + frame.steps + ((message.payloadEnd - message.payloadStart) >> 5)
   }
 
-  private isRefused(): boolean {
-    const { job } = this.rule
-    const refusal = this.rule.refusalOfFilter(this.source)
-    if (refusal === undefined) return false
-    job.tally.failed++
-    job.note(refusal)
-    return true
+  /** A message that will be acknowledged becomes a dead letter. The others are only counted. */
+  private refuse(message: Message, pending: PendingTake | undefined, refusal: string): void {
+    const { rule, space } = this
+    if (pending !== undefined)
+      return this.handle(new MessageInput(message, space), pending, (origin) => rule.keepUnread(origin, refusal))
+    rule.job.tally.failed++
+    rule.job.note(refusal)
   }
 
   private act(frame: Frame, evaluated: Evaluated, input: MessageInput, pending: PendingTake | undefined): void {
+    this.handle(input, pending, (origin) => this.rule.act(frame, evaluated, origin))
+  }
+
+  /** Answers `pending` once `store` has stored the outputs or the dead letter. */
+  private handle(input: MessageInput, pending: PendingTake | undefined, store: (origin: Origin) => Promise<void>): void {
     const { rule, space } = this
     const { headers, message, payload } = input
     const isAccepted = pending?.isAccepted === true
@@ -97,7 +103,7 @@ export class FilterTaker implements MessageTaker {
       rule.job.tally.failed++
       pending?.done(definiteError({ reason: "full", message: `rule ${rule.job.name}: ${outage.message}` }))
     }
-    rule.act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned }).then(stored, failed)
+    store({ letter, source: message.topic, chain, isAccepted, isAbandoned }).then(stored, failed)
     if (rule.isCongested()) space.streams.noteCongested(message.publisher, rule)
   }
 

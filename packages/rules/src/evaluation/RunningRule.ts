@@ -2,7 +2,7 @@
  * A rule at work on one node.
  *
  * Invariants
- * - A message is answered only when all its outputs are stored, or are given up for good and counted.
+ * - A message is answered only when all its outputs are stored, or it is stored as a dead letter.
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
@@ -21,6 +21,7 @@ import { StoredInput } from "../core/Inputs.js"
 import type { Fields } from "../core/Values.js"
 import { attempt, type Connector, fieldsOf, type Letter, Outage } from "../Connector.js"
 import { consumeQueue } from "../delivery/consumeQueue.js"
+import type { DeadLetterTopic } from "../jobs/deadLetterTopics.js"
 import type { Job } from "../jobs/Job.js"
 import { type OutputIds, outputIdsIn } from "./outputIds.js"
 import { OutputRoom } from "../memory/OutputRoom.js"
@@ -53,6 +54,8 @@ const outputSetting = "limits.rules.outputBytesMax"
 const outputOverheadBytes = 1024
 /** What a message that waits for jq counts as. Publishers are slowed once about 500 wait. */
 const jqOverheadBytes = 32 * 1024
+
+const inputBytesOf = ({ letter }: Origin): number => (letter.value?.length ?? 0) + outputOverheadBytes
 
 const notEvaluated = "the SQL or a template failed on a message"
 const notAccepted = "the destination rejected an output"
@@ -100,14 +103,19 @@ export class RunningRule {
     if (evaluated === afterJq) return this.actAfterJq(frame, origin)
     const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.chain)
     const outgoing = typeof rendered === "string" ? [] : rendered
-    const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
-    const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
+    const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, inputBytesOf(origin))
     await this.withRoom(bytes, origin, "too many outputs wait for their destinations", async () => {
       const refusals =
         typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
       const refusal = refusals.find((one) => one !== undefined)
       if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
     })
+  }
+
+  /** Keeps a message that the rule's user may not read. That user may be able to read a dead-letter topic that the rule names, so the own one is used. */
+  keepUnread(origin: Origin, refusal: string): Promise<void> {
+    const keep = () => this.reject(origin, refusal, refusal, this.job.ownDeadLetters)
+    return this.withRoom(inputBytesOf(origin), origin, "too many dead letters wait for their topic", keep)
   }
 
   private async withRoom<A>(bytes: number, origin: Origin, cause: string, work: () => Promise<A>): Promise<A> {
@@ -215,7 +223,12 @@ export class RunningRule {
     return new Frame(input, this.job.environment)
   }
 
-  private async reject({ chain, letter, outputIds, source }: Origin, reason: string, summary: string): Promise<void> {
+  private async reject(
+    { chain, letter, outputIds, source }: Origin,
+    reason: string,
+    summary: string,
+    topic?: DeadLetterTopic
+  ): Promise<void> {
     const { job } = this
     const mark = rejectionBy(this.compiled.mark)
     // A dead letter that the rule reads and rejects again must not go round.
@@ -229,7 +242,8 @@ export class RunningRule {
       source,
       reason,
       summary,
-      outputIds?.("dead-letter")
+      outputIds?.("dead-letter"),
+      topic
     )
   }
 

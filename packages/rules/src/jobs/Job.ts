@@ -26,6 +26,7 @@ import type { SourceLayout } from "../definitions/core/copyMarks.js"
 import type { Environment } from "../core/Frame.js"
 import type { Tally } from "./core/Tally.js"
 import { verifiedChain } from "./chains.js"
+import { type DeadLetterTopic, ownDeadLettersOfRule } from "./deadLetterTopics.js"
 import { type Letter, Outage } from "../Connector.js"
 import type { JobKind, Tallies } from "./Tallies.js"
 
@@ -39,8 +40,8 @@ export interface JobHost {
   /** Includes the changes since the node started. */
   currentSettings(): Settings
   environmentOf(tenant: string): Environment
-  /** Unless it exists. With `connector`, as a topic of that connector's own. */
-  createTopic(tenant: string, name: string, connector: string | undefined): Promise<void>
+  /** Unless it exists. With `owner`, it is marked as the own topic of the job with that name. */
+  createTopic(tenant: string, name: string, owner: string | undefined): Promise<void>
   /** See `adaptCopy` in admin/topics. */
   adaptCopy(copy: Topic, source: SourceLayout): Promise<string | undefined>
 }
@@ -57,6 +58,7 @@ export interface JobSettings {
   /** Only a rule has actions. */
   readonly actions?: ReadonlyArray<RuleAction> | undefined
   readonly user?: string | undefined
+  /** It is absent for a rule that uses its own topic. */
   readonly deadLetterTopic?: string | undefined
   readonly isPaused?: boolean | undefined
 }
@@ -92,6 +94,8 @@ export class Job {
   isStopped = false
   /** Undefined for a job without a user, which has all rights in its tenant. */
   private readonly actor: Actor | undefined
+  /** The dead letters of one batch wait for the same creation of their topic. */
+  private readonly creationsByTopic = new Map<string, Promise<void>>()
   private warnedAtMs = Number.NEGATIVE_INFINITY
   /** The target has asked for no requests before this time of the monotonic clock. */
   private targetPausedUntilMs = 0
@@ -207,32 +211,48 @@ export class Job {
     return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
   }
 
+  get ownDeadLetters(): DeadLetterTopic {
+    const { host, kind, name, tenant } = this
+    return kind === "rule"
+      ? ownDeadLettersOfRule(host.metadata.image(), tenant, name)
+      : { name: ownDeadLetterTopicOf(name), isOwn: true }
+  }
+
+  get deadLetters(): DeadLetterTopic {
+    const { deadLetterTopic: name } = this.settings
+    if (name === undefined) return this.ownDeadLetters
+    return { name, isOwn: this.kind === "connector" && name === ownDeadLetterTopicOf(this.name) }
+  }
+
   /**
-   * Counts a message that is given up, and stores it as a dead letter if there is a topic for them. That passes rights and interceptors as
-   * any output does. Rejects with an `Outage`, so a message whose dead letter is refused stays where it is.
+   * Counts a message that is given up, and stores it as a dead letter. That passes rights and interceptors as any output does.
+   * Rejects with an `Outage`, so a message whose dead letter is refused stays where it is.
    */
   async reject(
     { headers, key, value }: Letter,
     source: string,
     reason: string,
     summary = "the destination rejected a message",
-    sourceId?: string
+    sourceId?: string,
+    topic = this.deadLetters
   ): Promise<void> {
-    const { deadLetterTopic: topic } = this.settings
     const { clientId, tenant } = this.sender
     this.noteAboutMessage(reason, summary)
-    if (topic !== undefined) {
-      const isOwn = this.kind === "connector" && topic === ownDeadLetterTopicOf(this.name)
-      await this.host.createTopic(tenant, topic, isOwn ? this.name : undefined)
-      const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
-      const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
-      const content = { payload: value, headers: all, isDurable: true, sourceId }
-      const sender: Sender = { ...(isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
-      const failure = await this.publish({ to: "topic", topic, key }, content, sender)
-      if (failure !== undefined) throw outageOfFailure("a dead letter cannot be stored", failure)
-      this.tally.deadLetters++
-    }
+    await this.create(topic)
+    const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
+    const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
+    const content = { payload: value, headers: all, isDurable: true, sourceId }
+    const sender: Sender = { ...(topic.isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
+    const failure = await this.publish({ to: "topic", topic: topic.name, key }, content, sender)
+    if (failure !== undefined) throw outageOfFailure("a dead letter cannot be stored", failure)
+    this.tally.deadLetters++
     this.tally.failed++
+  }
+
+  private create({ isOwn, name }: DeadLetterTopic): Promise<void> {
+    return this.creationsByTopic.getOrInsertComputed(name, () =>
+      this.host.createTopic(this.tenant, name, isOwn ? this.name : undefined).finally(() => this.creationsByTopic.delete(name))
+    )
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * A user on whose behalf the broker acts without a connection: a rule, a connector, a binding or a delayed message.
+ * A user on whose behalf the broker acts without a connection: a rule, a connector or a mirror.
  *
  * An actor passes the check that a connected client passes (`Rights.lossOf`), and has the permissions of its user. Both follow later changes,
  * so callers ask again before each piece of work and keep no answer. An actor has no address.

@@ -74,13 +74,14 @@ export const retained = Command.make("retained").pipe(
 const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const answer = yield* call(options, "GET /delayed", { query: { limit: options.limit } })
-    yield* list(options.json, answer.messages, ["id", "due", "topic", "qos", "bytes", "publisher"], (message) => [
+    yield* list(options.json, answer.messages, ["id", "due", "topic", "qos", "bytes", "publisher", "blocked"], (message) => [
       message.id,
       date(message.dueMs),
       message.topic,
       message.qos,
       message.payloadBytes,
-      message.publisher
+      message.publisher,
+      message.blockedBy
     ])
     yield* more(answer.more, options.json)
   })

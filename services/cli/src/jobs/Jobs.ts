@@ -37,7 +37,7 @@ export const jobOptions = {
   user: text("user", "act with this user's rights; default: all rights in the tenant"),
   deadLetterTopic: text(
     "dead-letter",
-    "topic for messages that cannot be processed; default: none for a rule, connector.NAME.dead for a connector"
+    "topic for messages that cannot be processed; default: rule.NAME.dead or connector.NAME.dead"
   ),
   replace: Flags.flag("replace", "replace an existing one with that name"),
   ...adminOptions

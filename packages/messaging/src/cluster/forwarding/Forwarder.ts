@@ -48,6 +48,8 @@ export const messageBytesMax = 15 * 1024 * 1024
 
 const feedLimits: FeedLimits = { queueMax: 10_000, queueBytesMax: 16 * 1024 * 1024, offlineMax: Number.POSITIVE_INFINITY }
 
+const tooLargeToForward = definiteError({ reason: "too-large", message: "the message is too large for another node" })
+
 const noRoom = definiteError({
   reason: "full",
   message: "too many messages are waiting for another node: see mqtt.forwarding.bytesMax"
@@ -110,10 +112,7 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   sendStored(publish: OpenPublish): void {
     const { group } = this
     const { message } = publish
-    if (message.sizeBytes > messageBytesMax) {
-      group.counters.dropped++
-      return
-    }
+    if (message.sizeBytes > messageBytesMax) return this.refuseOversized(publish)
     if (this.mode !== "log" && !(group.hasRoom && group.isAwaited)) group.useLog()
     if (this.mode === "direct") {
       group.queue.append(this.index, message, publish, true)
@@ -181,15 +180,19 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
       this.uncommittedCopies--
       ;(this.sources[publish.source] as Source).copiesEnd = publish.offset + 1
     }
-    if (publish.message.sizeBytes > messageBytesMax) {
-      this.group.counters.dropped++
-      return
-    }
+    if (publish.message.sizeBytes > messageBytesMax) return this.refuseOversized(publish)
     if (this.group.isAwaited) {
       publish.waiting++
       ;(this.sources[publish.source] as Source).waiting.push(publish)
     }
     this.feed.offer(publish, undefined)
+  }
+
+  /** The publisher must not be acknowledged for a message that cannot reach its subscribers. */
+  private refuseOversized(publish: OpenPublish): void {
+    this.group.counters.dropped++
+    publish.waiting++
+    publish.done(tooLargeToForward)
   }
 
   /** The log is read again. */

@@ -289,8 +289,11 @@ export class PeerWills {
     const { delayed, pipeline, rules, tenant } = space
     // Where MQTT has not opened the tenant, nobody can say.
     const mayPublish = (topic: string) =>
-      delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, external, receivedAtMs: will.publishedAtMs }) ===
-      true
+      delayed.mayPublish?.(
+        renewed(will, will.publishedAtMs, topic),
+        { user, external, receivedAtMs: will.publishedAtMs },
+        true
+      ) === true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
     // A refused will may be on its way to a dead-letter topic.
     if (passed === undefined) return attempt.end("volatile")

@@ -1,16 +1,19 @@
 /**
- * The topics that belong to connectors: `connector.<name>` and `connector.<name>.dead`. Users may have other topics with such names.
+ * The topics that belong to connectors: `connector.<name>` and `connector.<name>.dead`. The own dead-letter topics of SQL rules count too.
+ * Users may have other topics with such names.
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import { topicsWhere } from "@effectmq/metadata/core/image/topicSummaries"
 import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { connectorSetting, connectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
+import { ruleOfDeadLetterTopic, rules } from "@effectmq/schemas/metadata/Rule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 
-export const mayBeConnectorTopic = (name: string): boolean => name.startsWith(ownTopicPrefix) || holdsCopies(name)
+export const mayBeConnectorTopic = (name: string): boolean =>
+  name.startsWith(ownTopicPrefix) || holdsCopies(name) || ruleOfDeadLetterTopic(name) !== undefined
 
-/** Whether the topic was created for a connector. */
+/** Whether the topic was created for a connector, or for the dead letters of a rule. */
 export const hasConnectorMark = (topic: Topic | undefined): boolean =>
   topic?.settings?.some(({ key }) => key === connectorSetting) === true
 
@@ -34,6 +37,9 @@ export const isConnectorTopic = (image: Image, tenant: string, name: string): bo
   const { byName } = image.definitions.setOf(connectors.kind, tenant)
   if (holdsCopies(name)) return byName.size > 0 || hasMarkedTopic(image, tenant)
   const topic = topicOf(image, tenant, name)
+  const rule = ruleOfDeadLetterTopic(name)
+  if (rule !== undefined)
+    return topic === undefined ? image.definitions.setOf(rules.kind, tenant).byName.has(rule) : hasConnectorMark(topic)
   return (
     byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
     hasConnectorMark(topic) ||

@@ -176,6 +176,7 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
               })
             }
           ),
+        successors: inner.successors,
         trial: (subject, denied) => permissionsOf(subject, (one) => inner.trial?.(one, denied) ?? inner.permissions(one), denied),
         onChange: (listener) => {
           const stops = [inner.onChange?.(listener), rights.listeners.add(listener)]

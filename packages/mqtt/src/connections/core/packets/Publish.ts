@@ -302,6 +302,7 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
   const { space } = tenant
   const { lastDueMs: dueMs } = machine
   const { qos } = message
+  if (message.retain && qos > 0 && space.refusesRetained(message)) return false
   if (dueMs !== undefined) {
     const atMs = dueMs(message.publishedAtMs)
     const scheduled = acknowledger && new Scheduled(acknowledger)
@@ -311,7 +312,6 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
         : space.delayed.schedule(message, atMs, scheduled, token, principal.user, undefined, principal.external)
     return id !== undefined || qos === 0
   }
-  if (message.retain && qos > 0 && machine.version === 5 && space.refusesRetained(message)) return false
   if (space.refusesBroadcast(message)) {
     // As after a failed write, a client of MQTT 3 gets no acknowledgement, and sends the message again.
     acknowledger?.refused?.(token, broadcastQueueFull.message, true)
@@ -334,7 +334,8 @@ const explain = (machine: ConnectionMachine, qos: number, token: number, reason:
 const refuseOverLimit = (machine: ConnectionMachine, qos: number, token: number): void => {
   const kind = machine.lastDueMs === undefined ? "retained" : "delayed"
   const isAtReserve = (machine.admission as Admission).tenant.space.log.isAtReserve
-  const overLimit = `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)`
+  const also = machine.lastDueMs !== undefined && machine.lastRetain ? " or for retained ones" : ""
+  const overLimit = `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)${also}`
   explain(machine, qos, token, isAtReserve ? reserveReached.message : overLimit)
   refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
 }
@@ -398,11 +399,11 @@ const divert = ({ answers }: ConnectionMachine, { origin, qos }: Message, token:
   else answers.whenOriginDurable(token, write)
 }
 
-/** What failed by a fault of the broker's is not acknowledged, in any version. */
+/** A message that the broker has failed on, or has no room for, is not acknowledged in any version. */
 const refuseLater = (machine: ConnectionMachine, qos: number, token: number, reasonCode: number): void => {
   if (qos === 0) return refused(machine, reasonCode)
   machine.answers.drop(token)
-  if (reasonCode !== codeByRefusal.failed) return refuse(machine, token, reasonCode)
+  if (reasonCode !== codeByRefusal.failed && reasonCode !== ReasonCode.quotaExceeded) return refuse(machine, token, reasonCode)
   refused(machine, reasonCode)
   machine.answers.repeat(token, reasonCode)
 }

@@ -20,6 +20,10 @@ export class DeliveryQueue {
     return this.deliveries.size
   }
 
+  values(): Iterable<Delivery> {
+    return this.deliveries.values()
+  }
+
   isFull(options: SessionOptions): boolean {
     if (this.size === 0) return options.queueMax === 0
     return this.size >= options.queueMax || this.sizeBytes >= allowedBytes(options.queueBytesMax, this.all, options)
