@@ -53,5 +53,5 @@ describe.each(Object.entries(inputsBySource))("a placeholder in the %s", (_, inp
 
 it("refuses a placeholder in a dynamic setting", () => {
   const change = judgeChange(Result.getOrThrow(resolve({})), [], () => [], "mqtt.advertised.host", "${HOST}")
-  expect(Result.getOrThrow(Result.flip(change))).toMatchObject({ message: expect.stringContaining("only when a node starts") })
+  expect(Result.getOrThrow(Result.flip(change))).toMatchObject({ message: expect.stringContaining("not resolved in this source") })
 })

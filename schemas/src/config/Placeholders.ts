@@ -23,7 +23,7 @@ const supported = `a value, or a placeholder of the form \${NAME}, \${env:NAME} 
 export interface PlaceholderContext {
   readonly name: string
   readonly isSecret: boolean
-  /** Undefined for a value that is stored in the cluster, where no variables are resolved. */
+  /** Undefined for a dynamic value and for an embedded broker, where no variables are resolved. */
   readonly environment: Environment | undefined
 }
 
@@ -35,7 +35,7 @@ export const resolvePlaceholders = (given: unknown, context: PlaceholderContext)
     if (escaped !== undefined) return whole.slice(1)
     if (templateKeys.test(name) && templateField.test(inner)) return whole
     const [, variableName, fallback] = variable.exec(inner) ?? []
-    if (environment === undefined) problems.push("the value itself, because placeholders are resolved only when a node starts")
+    if (environment === undefined) problems.push("the value itself, because placeholders are not resolved in this source")
     else if (variableName === undefined) problems.push(supported)
     else {
       const value = (Object.hasOwn(environment, variableName) && environment[variableName]) || fallback

@@ -53,7 +53,7 @@ export const reservedEnvironmentNames: Readonly<Record<string, string>> = {
 export interface SettingsInput {
   /** The parsed configuration file. */
   readonly file?: { readonly path: string; readonly content: unknown } | undefined
-  readonly environment?: Readonly<Record<string, string | undefined>>
+  readonly environment?: Environment | undefined
   /** `key=value` each, as given with `--set`; a later one wins. */
   readonly flags?: ReadonlyArray<string>
 }
@@ -219,7 +219,7 @@ export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigErr
       // A file may name a secret without a value and leave that to the environment or a flag. The default does not apply then.
       const isLeftOpen = given.value === null && given.source.kind === "file"
       if (isLeftOpen && layers.slice(at + 1).some((stronger) => stronger.has(name))) continue
-      const judged = resolveWritten(name, given, input.environment ?? {})
+      const judged = resolveWritten(name, given, input.environment)
       if (Result.isFailure(judged)) problems.push(judged.failure)
       else {
         settings[name] = judged.success

@@ -13,7 +13,9 @@ import type { AdminRequest, Step } from "../src/core/Step.js"
 
 interface Template {
   readonly metadata: Omit<KubeObject["metadata"], "name">
-  readonly spec: { readonly containers: ReadonlyArray<{ readonly image: string; readonly args: ReadonlyArray<string> }> }
+  readonly spec: {
+    readonly containers: ReadonlyArray<{ readonly name: string; readonly image: string; readonly args: ReadonlyArray<string> }>
+  }
 }
 
 const idOf = ({ metadata }: KubeObject) => Number(metadata.labels?.[labelNames.node])

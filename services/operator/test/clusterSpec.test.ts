@@ -58,6 +58,12 @@ describe("settings", () => {
     expect(running({ config, env }).conditionOf("Ready")?.status).toBe("True")
   })
 
+  it("may name variables that come from Secrets", () => {
+    const config = { "log.level": "${LEVEL}" }
+    expect(running({ config }).conditionOf("Refused")?.reason).toBe("InvalidSetting")
+    expect(running({ config, env: [{ name: "LEVEL", valueFrom: {} }] }).conditionOf("Ready")?.status).toBe("True")
+  })
+
   it("decide the ports of the Services", () => {
     const world = running()
     expect([portsOf(world, "mq"), portsOf(world, "mq-http")]).toEqual([

@@ -40,10 +40,10 @@ const linuxSpellingsOf = ({ address, port }: End): ReadonlyArray<string> => {
 }
 
 /** The kernel returns one page for each read, so asynchronous reads of a long table would take thousands of turns of the event loop. */
-function* searchLinuxTables({ client, server }: Ends): Generator<void, number | undefined> {
+function* searchLinuxTables({ client, server }: Ends): Generator<void, ClientAccount | undefined> {
   const [sources, targets] = [linuxSpellingsOf(client), linuxSpellingsOf(server)]
   const page = Buffer.alloc(4096)
-  for (const table of ["/proc/net/tcp", "/proc/net/tcp6"].filter(existsSync)) {
+  for (const table of ["/proc/self/net/tcp", "/proc/self/net/tcp6"].filter(existsSync)) {
     const descriptor = openSync(table, "r")
     try {
       let rest = ""
@@ -52,8 +52,9 @@ function* searchLinuxTables({ client, server }: Ends): Generator<void, number | 
         rest = rows.pop() ?? ""
         for (const row of rows.filter((one) => sources.some((source) => one.includes(source)))) {
           const [, source = "", target = "", , , , , uid, , inode] = row.trim().split(/ +/)
+          if (!sources.includes(source) || !targets.includes(target)) continue
           // A socket that its program has closed has no inode, and is listed as root's.
-          if (sources.includes(source) && targets.includes(target) && inode !== "0") return Number(uid)
+          return inode === "0" ? "gone" : accountOfUid(Number(uid))
         }
         yield
       }
@@ -66,8 +67,8 @@ function* searchLinuxTables({ client, server }: Ends): Generator<void, number | 
 
 const onLinux = async (ends: Ends): Promise<ClientAccount> => {
   for (let count = 0; count < searchesMax; count++) {
-    const uid = await finishInSteps("network.socket-owner", searchLinuxTables(ends))
-    if (uid !== undefined) return accountOfUid(uid)
+    const account = await finishInSteps("network.socket-owner", searchLinuxTables(ends))
+    if (account !== undefined) return account
   }
   return "gone"
 }

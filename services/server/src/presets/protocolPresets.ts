@@ -36,7 +36,7 @@ import { withPublisher } from "./withPublisher.js"
 import { messagingOptions } from "../settings/MessagingSettings.js"
 import type { BaseServices, MessagingServices } from "../ServerTypes.js"
 
-export const resolveGiven = (content: Partial<Settings>, environment: Readonly<Record<string, string | undefined>> = {}) =>
+export const resolveGiven = (content: Partial<Settings>, environment?: Readonly<Record<string, string | undefined>>) =>
   resolve({ file: { path: "the settings in code", content }, environment })
 
 export const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSettingsService) => Layer.Layer<A, E, R>) =>
