@@ -53,5 +53,7 @@ describe.each(Object.entries(inputsBySource))("a placeholder in the %s", (_, inp
 
 it("refuses a placeholder in a dynamic setting", () => {
   const change = judgeChange(Result.getOrThrow(resolve({})), [], () => [], "mqtt.advertised.host", "${HOST}")
-  expect(Result.getOrThrow(Result.flip(change))).toMatchObject({ message: expect.stringContaining("not resolved in this source") })
+  expect(Result.getOrThrow(Result.flip(change))).toMatchObject({
+    message: expect.stringContaining("not resolved in this source")
+  })
 })
