@@ -1,7 +1,7 @@
 /**
  * Backups of real nodes while delayed messages move from the shard groups of their publishers to those of their subscribers.
  */
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect, connectAsync } from "mqtt"
@@ -121,12 +121,19 @@ it("captures all nodes of one command together, although each has other shard gr
   const { cluster, folder, nodes, settled } = await startCluster(1)
   const [first, whole] = [cluster.node(1), join(folder, "whole")]
   const moving = await startMoving(nodes)
-  expect(await first.command("backup", whole, ...nodeFlags(nodes))).toMatchObject(succeeded)
+  expect(await first.command("backup", whole)).toMatchObject(succeeded)
   await moving.stop()
-  expect(await first.command("backup", join(folder, "part"))).toMatchObject({
-    code: 0,
+  expect(await first.command("backup", join(folder, "part"), ...nodeFlags([first]))).toMatchObject({
+    code: 1,
     stderr: expect.stringContaining("--node for each")
   })
+  expect(await first.command("backup", "verify", whole)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("node 1, 2, 3")
+  })
+  renameSync(join(whole, "node-2"), join(folder, "aside"))
+  expect((await first.command("backup", "verify", whole)).stderr).toContain("the part of node 2 is missing")
+  renameSync(join(folder, "aside"), join(whole, "node-2"))
   expect((await first.command("restore", whole, "--data-dir", join(folder, "other"), "--set", "node.id=4")).stderr).toContain(
     "nodes 1,2,3, not 4"
   )
@@ -202,7 +209,7 @@ it("refuses invalid requests, releases the nodes of a failed backup, and outlast
   // A restore must not prefer the replicas of a node that had no quorum.
   await Promise.all([2, 3].map((nodeId) => cluster.node(nodeId).kill9()))
   expect(await first.command("backup", join(folder, "alone"))).toMatchObject({
-    code: 0,
+    code: 1,
     stderr: expect.stringContaining("may be missing")
   })
   expect(readFileSync(join(folder, "alone", "metadata.snapshot"), "utf8")).toContain('"backupNodeIds":[]')

@@ -73,6 +73,7 @@ it.runIf(isFull)("two restores of one backup and a rolled back directory deliver
     const dataDir = join(root, values)
     expect(await broker.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
     broker = await started(dataDir)
+    await adminOf(broker).call("POST", "connectors/files/resume")
     await publish(values, all)
     const { errors } = await adminOf(broker).status("connectors/files", () => true)
     expect(errors).toMatchObject([{ message: expect.stringContaining("has a new history from offset 2 on") }])

@@ -82,8 +82,11 @@ it("one survivor of an encrypted cluster serves everything again, and the lost n
   }, "the replicas have caught up")
   await book.kill(2, 3)
 
-  const [backup, recover] = book.steps("One survivor")
-  expect(await backup?.()).toContain("this result may be stale")
+  const [recover] = book.steps("One survivor")
+  expect(await book.command(1, `backup ${book.folder}/before-recovery`)).toMatchObject({
+    code: 1,
+    output: expect.stringContaining("because there was no quorum")
+  })
   expect(await book.command(1, "cluster recover --config node.yaml --yes")).toMatchObject({
     code: 1,
     output: expect.stringContaining("Stop the node first")

@@ -24,9 +24,10 @@ it("moves the data of a running node first, and gives up that of a dead one only
   await expect.poll(endOffsets, { timeout: 60_000 }).toEqual(before)
 
   await book.kill(3)
-  const refused = await fetch(`http://${book.address(1, "admin.http")}/api/v1/cluster/nodes/3?loss=refuse`, { method: "DELETE" })
-  expect([refused.status, await refused.text()]).toEqual([409, expect.stringContaining("it is down")])
-  expect(await book.command(1, "cluster remove 3")).toMatchObject({
+  const refused = await fetch(`http://${book.address(1, "admin.http")}/api/v1/cluster/nodes/3`, { method: "DELETE" })
+  expect([refused.status, await refused.text()]).toEqual([409, expect.stringMatching(/ConsentRequired.*it is down.*clicks\/\d/)])
+  expect(await book.command(1, "cluster remove 3")).toMatchObject({ code: 1, output: expect.stringContaining("needs --yes") })
+  expect(await book.command(1, "cluster remove 3 --yes")).toMatchObject({
     code: 0,
     output: expect.stringMatching(/the cluster loses.*clicks\/\d.*has the only copy/s)
   })

@@ -52,7 +52,7 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
   }
   const mirror = async (name: string, options: object) => {
     await target.admin("PUT", `mirrors/${name}`, { brokers: [source.address], topics: [name], ...options })
-    onTestFinished(async () => void (await target.api("DELETE", `mirrors/${name}`)))
+    onTestFinished(async () => void (await target.api("DELETE", `mirrors/${name}?loss=accept`)))
   }
 
   const add = async (noun: string, fields: Readonly<Record<string, string>>) => {

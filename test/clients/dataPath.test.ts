@@ -164,7 +164,7 @@ it.each([
   await admin.put(`connectors/${topic}`, { type, topic, ...optionsAt(`127.0.0.1:${(server.address() as AddressInfo).port}`) })
   await (await producerAt(broker.kafkaPort)).send({ topic, messages: [{ value: "{}" }] })
   const { problem } = await admin.status(`connectors/${topic}`, ({ problem }) => problem !== undefined)
-  await admin.ask("DELETE", `connectors/${topic}`)
+  await admin.ask("DELETE", `connectors/${topic}?loss=accept`)
   expect([problem, requests]).toEqual([expect.stringContaining("certificate"), 0])
 })
 

@@ -92,7 +92,7 @@ export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): vo
 
     shows(
       ["kafka.autoCreateTopics", "kafka.topic.partitions", "kafka.topic.retentionSeconds"],
-      "topics that are made from now on",
+      "new topics, and the retention of existing ones",
       async () => {
         const client = await open()
         const retentionMs = async (resourceName: string) => {
@@ -105,11 +105,11 @@ export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): vo
         expect((await client.topic(after)).errorCode).toBe(ErrorCode.unknownTopicOrPartition)
         await unset("kafka.autoCreateTopics")
         await set("kafka.topic.partitions", 3)
-        await set("kafka.topic.retentionSeconds", 77)
+        await set("kafka.topic.retentionSeconds", 30 * 86_400)
         expect((await client.topic(after)).partitions).toHaveLength(3)
-        expect(await retentionMs(after)).toBe("77000")
+        expect(await retentionMs(after)).toBe(String(30 * 86_400_000))
         expect((await client.topic(before)).partitions).toHaveLength(1)
-        expect(await retentionMs(before)).toBe(String(7 * 86_400_000))
+        await expect.poll(() => retentionMs(before)).toBe(String(30 * 86_400_000))
       }
     )
 

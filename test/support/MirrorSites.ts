@@ -10,6 +10,7 @@ import { expect } from "vitest"
 import { type BatchPlan, buildBatch, splitBatches } from "../../packages/kafka/test/support/batches.js"
 import { type Fields, RawKafkaClient } from "../conformance/RawKafkaClient.js"
 import { BrokerProcess, type Settings } from "./BrokerProcess.js"
+import { consenting } from "./Pipelines.js"
 import { until } from "./Until.js"
 
 export interface StoredRecord {
@@ -267,7 +268,7 @@ export class Broker extends Site {
 
   /** A call that must succeed. */
   async admin(method: string, path: string, body?: object): Promise<Fields> {
-    const answer = await this.api(method, path, body)
+    const answer = await consenting(path, (asked) => this.api(method, asked, body))
     expect(answer.status, JSON.stringify(answer.body)).toBeLessThan(300)
     return answer.body
   }

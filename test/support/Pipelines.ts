@@ -12,6 +12,15 @@ import { expect, onTestFinished } from "vitest"
 import type { BrokerProcess } from "./BrokerProcess.js"
 import { until } from "./Until.js"
 
+/** Repeats a request of the admin API with the consent to a loss, if the broker asks for it. */
+export const consenting = async <A extends { readonly body?: { readonly error?: unknown } }>(
+  path: string,
+  send: (path: string) => Promise<A>
+): Promise<A> => {
+  const first = await send(path)
+  return first.body?.error === "ConsentRequired" ? send(`${path}${path.includes("?") ? "&" : "?"}loss=accept`) : first
+}
+
 export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
   const ask = async (method: string, path: string, body?: unknown) => {
     const answer = await fetch(`${broker.adminUrl}/api/v1/${path}`, {
@@ -22,7 +31,7 @@ export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
     return { status: answer.status, text, body: text === "" ? undefined : JSON.parse(text) }
   }
   const call = async (method: string, path: string, body?: unknown) => {
-    const answer = await ask(method, path, body)
+    const answer = await consenting(path, (asked) => ask(method, asked, body))
     if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.text}`)
     return answer.body
   }

@@ -49,6 +49,7 @@ import * as Login from "./access/Login.js"
 import { UnfinishedRequests } from "./server/UnfinishedRequests.js"
 import type { ServedApi, ServerContext } from "./server/ServerContext.js"
 import * as Sasl from "./access/Sasl.js"
+import { followDefaultRetention } from "./topics/followDefaultRetention.js"
 import * as TopicMaker from "./topics/TopicMaker.js"
 import * as Topics from "./topics/Topics.js"
 
@@ -164,6 +165,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     }
     yield* advertise(listeners)
     yield* FixedPlacement.start(options.current.nodeId)
+    yield* followDefaultRetention(options)
     const operations = (tenant: string) => groups.operations(tenant, (groupId) => pendingOf(transactions, tenant, groupId))
     const parts: KafkaParts = { options, groups, topics: yield* Topics.Topics, maker: yield* TopicMaker.TopicMaker }
     return { listeners, groups: operations, clients: login.clients, parts }

@@ -20,9 +20,15 @@ import { EntraToken } from "../src/objectStores/azure/EntraToken.js"
 type Reply = readonly [status: number, headers?: Record<string, string>, body?: string] | "lost"
 
 /** Gives the replies in turn. Returns the result or the reason of the error, and the requests' URLs. */
-const against = async (replies: Array<Reply>, act: (store: ObjectStoreService) => Effect.Effect<unknown, ObjectStoreError>) => {
+const against = async (
+  replies: Array<Reply>,
+  act: (store: ObjectStoreService) => Effect.Effect<unknown, ObjectStoreError>,
+  { acceptsHierarchy = false, hasHierarchy = false } = {}
+) => {
   const urls: Array<string> = []
   const server = createServer((request, response) => {
+    if (request.url?.includes("restype=account"))
+      return void response.writeHead(200, { "x-ms-is-hns-enabled": String(hasHierarchy) }).end()
     urls.push(request.url ?? "")
     const reply = replies.shift() ?? "lost"
     if (reply === "lost") request.socket.destroy()
@@ -32,7 +38,7 @@ const against = async (replies: Array<Reply>, act: (store: ObjectStoreService) =
   onTestFinished(() => server.close().closeAllConnections())
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}/account`
   const credentials = { source: "key", accountKey: "a2V5" } as const
-  const layer = AzureObjectStore.layer({ endpoint, container: "c", credentials, attemptsMax: 2, retryMs: 1 })
+  const layer = AzureObjectStore.layer({ endpoint, container: "c", credentials, attemptsMax: 2, retryMs: 1, acceptsHierarchy })
   const acted = Effect.provide(Effect.flatMap(ObjectStore, act), layer)
   return { result: await Effect.runPromise(Effect.catch(acted, ({ reason }) => Effect.succeed(reason))), urls }
 }
@@ -78,6 +84,21 @@ it("skips to a key over empty pages, and then continues from Azure's marker", as
 it("refuses the listing of a proxy, and that of an account with a hierarchical namespace", async () => {
   const replies: ReadonlyArray<Reply> = [[200, {}, "<html></html>"], page(["a"], "", "<ResourceType>directory</ResourceType>")]
   for (const reply of replies) expect((await against([reply], (store) => store.list(""))).result).toBe("refused")
+})
+
+it("refuses an account with a hierarchical namespace before the first write", async () => {
+  const write = (store: ObjectStoreService) => store.put("k", Buffer.from("a"))
+  expect(await against([[201]], write, { hasHierarchy: true })).toEqual({ result: "refused", urls: [] })
+})
+
+it("lists the files of such an account without its folders, for a caller that accepts it", async () => {
+  const [folder, file] = ["directory", "file"].map((type) => `<ResourceType>${type}</ResourceType>`)
+  const replies = [page(["r/a"], "m1", folder), page(["r/a/1"], "", file)]
+  const { result } = await against(replies, (store) => store.list("r/", { countMax: 1 }), {
+    acceptsHierarchy: true,
+    hasHierarchy: true
+  })
+  expect(result).toMatchObject({ objects: [{ key: "r/a/1" }] })
 })
 
 it("sends no token without TLS", () => {

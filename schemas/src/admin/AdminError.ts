@@ -7,5 +7,11 @@ import * as Schema from "effect/Schema"
 export const AdminErrorBody = Schema.Struct({ error: Schema.String, message: Schema.String })
 export type AdminErrorBody = typeof AdminErrorBody.Type
 
+/** The `error` of a request that would lose data which its name does not mention. The same request with `?loss=accept` is carried out. */
+export const consentRequired = "ConsentRequired"
+
+/** Ends the message of that refusal. A client that asks its user leaves it out. */
+export const consentAdvice = "\nTo accept this, repeat the request with ?loss=accept."
+
 /** Header of an answer that no majority of the cluster confirmed: why. */
 export const staleHeader = "effectmq-stale"

@@ -36,7 +36,7 @@ export const BackupContents = Schema.Struct({
   processes: Schema.optional(Schema.Int),
   /** Why this process's part lacks data: damaged files, and replicas that were being copied. Absent if it is complete. */
   problems: Schema.optional(Schema.Array(Schema.String)),
-  /** Limits of a backup that has all data of its node, such as shard groups that only other nodes store. Absent if there are none. */
+  /** What a backup lacks although it has all data of its nodes, such as shard groups that only other nodes store. Absent if it lacks nothing. */
   warnings: Schema.optional(Schema.Array(Schema.String)),
   /** True if the cluster could not confirm that the backup has the latest writes, for example without a quorum. */
   isUnconfirmed: Schema.optional(Schema.Boolean),

@@ -31,6 +31,8 @@ export type MirroredTopicView = typeof MirroredTopicView.Type
 export const MirrorView = Schema.Struct({
   name: Schema.String,
   state: Schema.Literals(["copying", "promoting", "promoted", "deleting"]),
+  /** A restore has paused the mirror, and the operator has not resumed it yet. */
+  isPausedByRestore: Schema.optional(Schema.Literal(true)),
   /** Secrets are replaced by `***`. */
   options: MirrorOptions,
   /** What fails now and is retried. */
@@ -45,7 +47,12 @@ export const MirrorView = Schema.Struct({
 })
 export type MirrorView = typeof MirrorView.Type
 
-export const ResumeMirrorBody = Schema.Struct({ topic: Schema.String })
+/** Whether ending the mirror now would leave records behind or open rights. A source that is out of reach is no such sign, because it is often shut down first. */
+export const showsLoss = ({ differences = [], state, topics }: MirrorView): boolean =>
+  state === "copying" && (differences.some(({ opensRights }) => opensRights === true) || topics.some(({ lag }) => lag > 0))
+
+/** Without a topic, it resumes a mirror that a restore has paused. */
+export const ResumeMirrorBody = Schema.Struct({ topic: Schema.optional(Schema.String) })
 
 export const PromoteMirrorBody = Schema.Struct({
   /** How long to wait for the copy to catch up. Default: 20. */

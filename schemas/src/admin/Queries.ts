@@ -22,10 +22,18 @@ const tenant = Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed(
 
 export const TenantQuery = Schema.Struct({ tenant })
 
+/** `loss=accept` is the caller's consent to the loss that the refusal `ConsentRequired` has described. */
+export const ConsentQuery = Schema.Struct({ tenant, loss: Schema.optional(Schema.Literal("accept")) })
+
+/** What a client adds to a query: nothing at first, and the consent when it repeats the request. */
+export type Consent = { readonly loss?: "accept" }
+
+export const PartitionsQuery = Schema.Struct({ tenant, count: Schema.optional(Schema.Literal("records")) })
+
 export const RemovalQuery = Schema.Struct({
   /** Has no effect. Clients may add it to every request. */
   tenant: Schema.optional(Schema.String),
-  /** `accept`: removes the node at once, whatever is lost. `refuse`: also protects the data of a node that is down. */
+  /** `accept`: removes the node at once, whatever is lost. `refuse` is the default. */
   loss: Schema.optional(Schema.Literals(["accept", "refuse"]))
 })
 

@@ -33,7 +33,7 @@ export const JobStatus = Schema.Struct({
   lag: Schema.Int,
   /** Set if a partition is not open or is out of reach. The true lag may then be higher. */
   isLagPartial: Schema.optional(Schema.Literal(true)),
-  /** Why it is retrying now. */
+  /** Why it is retrying now, or cannot work. */
   problem: Schema.optional(Schema.String),
   /** The mirror whose source runs the same job. The job reads that mirror's topics only after its promotion. */
   waitsForMirror: Schema.optional(Schema.String),
@@ -59,6 +59,8 @@ export const ConnectorView = Schema.Struct({
   source: Schema.String,
   target: Schema.String,
   options: ConnectorOptions,
+  /** A restore has paused the connector, and the operator has not resumed it yet. */
+  isPausedByRestore: Schema.optional(Schema.Literal(true)),
   status: JobStatus
 })
 export type ConnectorView = typeof ConnectorView.Type

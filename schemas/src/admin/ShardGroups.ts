@@ -97,5 +97,17 @@ export type RemovalLoss = typeof RemovalLoss.Type
 
 export const losesData = ({ lostGroups, reducedGroups }: RemovalLoss): boolean => lostGroups.length + reducedGroups.length > 0
 
+export const lossText = ({ lostGroups, partitions, reducedGroups, virtualHosts }: RemovalLoss): string => {
+  const listing = (names: ReadonlyArray<string | number>, text: string) =>
+    names.length === 0 ? [] : [`  ${text} ${names.join(", ")}`]
+  const lines = [
+    ...listing(lostGroups, "MQTT sessions, delayed messages and committed offsets of the shard groups"),
+    ...listing(partitions, "the records of the partitions"),
+    ...listing(virtualHosts, "the queued AMQP messages of the tenants"),
+    ...listing(reducedGroups, "perhaps the newest writes of the shard groups")
+  ]
+  return lines.length === 0 ? "No data is lost by removing it." : `Without it the cluster loses:\n${lines.join("\n")}`
+}
+
 /** Ends the message of a removal that has run out of time while the node's data is still being moved. */
 export const repeatRemovalAdvice = "The moves continue: repeat the removal to wait for them"

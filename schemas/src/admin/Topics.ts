@@ -62,6 +62,8 @@ export const TopicPartition = Schema.Struct({
   endOffset: Schema.Int,
   /** About. */
   sizeBytes: Schema.Int,
+  /** With `count=records`: the committed records, which leave out markers, aborted records and gaps. Absent if they could not be counted. */
+  records: Schema.optional(Schema.Int),
   /** First offset on the node's disk, where older ones are in the tier. */
   localStartOffset: Schema.optional(Schema.Int)
 })

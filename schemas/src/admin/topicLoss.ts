@@ -1,6 +1,7 @@
 /**
  * What a change of a topic loses, as a sentence for the question of the command line and the dashboard.
  */
+import type { TopicPartition } from "./Topics.js"
 import type { Topic } from "../metadata/Topic.js"
 import { formatDuration, formatSize } from "../config/Units.js"
 
@@ -14,6 +15,13 @@ export interface TopicChange {
 }
 
 type TopicBefore = Pick<Topic, "name" | "cleanup" | "engine" | "replicas" | "retentionBytes" | "retentionMs">
+
+/** The records of these partitions. A partition whose records were not counted contributes its offsets, which may be more. */
+export const recordCountOf = (partitions: ReadonlyArray<TopicPartition>) => {
+  const count = partitions.reduce((sum, { endOffset, records, startOffset }) => sum + (records ?? endOffset - startOffset), 0)
+  const isExact = partitions.every(({ endOffset, records, startOffset }) => records !== undefined || endOffset === startOffset)
+  return { count, isExact, text: `${isExact ? "" : "up to "}${count.toLocaleString("en")} ${count === 1 ? "record" : "records"}` }
+}
 
 /** undefined if the change loses nothing. */
 export const lossByChange = (before: TopicBefore, change: TopicChange): string | undefined => {

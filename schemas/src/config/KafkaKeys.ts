@@ -53,7 +53,7 @@ export const kafkaKeys = {
     min: 0,
     max: 100 * 365 * 86_400,
     unit: "seconds",
-    doc: "Default retention of topics that Kafka clients create [log.retention.ms]. 0 keeps records indefinitely."
+    doc: "Retention of the topics that Kafka clients have created without one [log.retention.ms]. 0 keeps records indefinitely."
   }),
   "kafka.topic.engine": oneOf(["file", "memory"], {
     fallback: "file",

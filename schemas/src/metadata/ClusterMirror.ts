@@ -71,6 +71,8 @@ export const ClusterMirror = Schema.Struct({
   holdsInboundJobs: Schema.optional(Schema.Boolean),
   /** The source was asked for its rules and connectors after this version of the metadata. */
   jobsAskedAtVersion: Schema.optional(Schema.Int),
+  /** The mirror does not contact its source until the operator resumes it. */
+  isPausedByRestore: Schema.optional(Schema.Boolean),
   /** Once it is set, nothing more is copied, and the owners seal their partitions. */
   ending: Schema.optional(MirrorEnding),
   /** Every partition is sealed, and the topics are writable. */
@@ -79,6 +81,10 @@ export const ClusterMirror = Schema.Struct({
 export type ClusterMirror = typeof ClusterMirror.Type
 
 export const clusterMirrors = definitionKind("cluster-mirror", ClusterMirror, { countMax: 16, valueLengthMax: 256 * 1024 })
+
+/** A failover or a deletion ends the wait, because the mirror must then seal its partitions. */
+export const isMirrorPaused = ({ ending, isPausedByRestore }: ClusterMirror): boolean =>
+  isPausedByRestore === true && ending === undefined
 
 export const followsSchemas = ({ isPromoted, options, siteSchemas }: ClusterMirror): boolean =>
   isPromoted !== true && (options.schemaRegistry !== undefined || siteSchemas === "followed")

@@ -168,10 +168,19 @@ export type OptionsOf<Type extends ConnectorOptions["type"]> = Extract<Connector
 /** A shovel as RabbitMQ's tools have defined it, and expect to read it back. `value` is JSON text. */
 const ShovelParameter = Schema.Struct({ tenant: Schema.String, name: Schema.String, value: Schema.String })
 
-export const Connector = Schema.Struct({ options: ConnectorOptions, ...runFields, parameter: optional(ShovelParameter) })
+export const Connector = Schema.Struct({
+  options: ConnectorOptions,
+  ...runFields,
+  parameter: optional(ShovelParameter),
+  /** Only explains `options.isPaused`, so a release that drops it still leaves the connector paused. */
+  isPausedByRestore: optional(Schema.Boolean)
+})
 export type Connector = typeof Connector.Type
 
 export const connectors = definitionKind("connector", Connector, { countMax: 1000, valueLengthMax: 256 * 1024 })
+
+export const waitsAfterRestore = ({ isPausedByRestore, options }: Connector): boolean =>
+  isPausedByRestore === true && options.isPaused === true
 
 export const ownTopicPrefix = "connector."
 

@@ -21,6 +21,9 @@ export class CliFailure extends Data.TaggedError("CliFailure")<{
   readonly status?: number | undefined
 }> {}
 
+/** The broker has refused a request until its caller accepts the loss that the message describes. */
+export class ConsentNeeded extends CliFailure {}
+
 export const failed = (message: string) => new CliFailure({ kind: "failed", message })
 export const usage = (message: string) => new CliFailure({ kind: "usage", message })
 export const unreachable = (message: string) => new CliFailure({ kind: "unreachable", message })

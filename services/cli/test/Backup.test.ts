@@ -66,6 +66,7 @@ describe("backup", { timeout }, () => {
     const broker = await started("first")
     await broker.run(["user", "add", "alice", "--password", "s3cret"])
     await broker.run(["topic", "create", "kept", "--mqtt-filter", "numbers/#"])
+    await broker.run(["connector", "webhook", "hook", "http://127.0.0.1:1/", "--filter", "unused/#"])
     const reader = await connectAsync(`mqtt://127.0.0.1:${broker.mqttPort}`, session)
     await reader.subscribeAsync("numbers/#", { qos: 1 })
     await reader.endAsync()
@@ -84,11 +85,15 @@ describe("backup", { timeout }, () => {
 
     const second = join(directory.path, "second")
     const restored = await run(["restore", whole, "--data-dir", second])
-    expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining("topics: 1, users: 1") })
+    expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining("topics: 2, users: 1") })
+    expect(restored.stdout).toContain("connector hook")
     expect((await run(["restore", whole, "--data-dir", second])).stderr).toContain("already contains data")
     expect(await readFile(join(whole, "settings.yaml"), "utf8")).toContain("mqtt.session.offlineMax: 123456")
     expect(JSON.parse(await readFile(join(whole, "backup.json"), "utf8")).clusterId).toMatch(/^[\w-]+$/)
     const again = await started("second")
+    expect((await again.run(["connector", "show", "hook"])).stdout).toContain("paused since the restore")
+    expect((await again.run(["connector", "resume", "--restored"])).stdout).toBe("Resumed hook.\n")
+    expect((await again.run(["connector", "show", "hook"])).stdout).toContain("running")
     const returned = connect(`mqtt://127.0.0.1:${again.mqttPort}`, session)
     const numbers: Array<number> = []
     returned.on("message", (_, payload) => numbers.push(Number(payload.toString())))
@@ -118,7 +123,12 @@ describe("backup", { timeout }, () => {
     const target = join(directory.path, "third")
     const catalog = join(whole, "shards", "catalog")
     const bytes = await readFile(catalog)
+    expect(await run(["backup", "verify", whole])).toMatchObject({ code: 0, stdout: expect.stringContaining("is complete") })
     await writeFile(catalog, Buffer.concat([bytes, Buffer.from("x")]))
+    expect(await run(["backup", "verify", whole])).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("shards/catalog differs")
+    })
     expect((await run(["restore", whole, "--data-dir", target])).stderr).toContain("is damaged")
     expect((await run(["start", "--data-dir", target, ...free])).stderr).toContain("did not finish")
     await writeFile(catalog, bytes)

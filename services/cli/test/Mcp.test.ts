@@ -155,7 +155,7 @@ describe("the tools", () => {
     await once(target, "listening")
     const url = `http://127.0.0.1:${(target.address() as AddressInfo).port}/hidden-path`
     await api("PUT", "connectors/hook", { type: "webhook", url, topic: "orders", start: "earliest" })
-    onTestFinished(() => api("DELETE", "connectors/hook").finally(() => target.close().closeAllConnections()))
+    onTestFinished(() => api("DELETE", "connectors/hook?loss=accept").finally(() => target.close().closeAllConnections()))
     await expect
       .poll(() => agent.answer("connectors"), { timeout: 15_000 })
       .toMatchObject({ connectors: [{ name: "hook", lag: 3, remedy: expect.stringContaining("Look at its log") }] })

@@ -5,7 +5,8 @@ import process from "node:process"
 import { Readable } from "node:stream"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { confirmLoss, confirmSideEffect } from "../src/options/confirmation.js"
+import { confirmLoss, withConsent } from "../src/options/confirmation.js"
+import { ConsentNeeded } from "../src/CliFailure.js"
 import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
 
 afterEach(() => void vi.restoreAllMocks())
@@ -29,11 +30,13 @@ it("asks nothing in a script, or with --yes", async () => {
   expect(await outcome("", { yes: true })).toEqual({ asked: "", confirmed: true })
 })
 
-it("warns a script of a loss that the command's name does not state", async () => {
-  const confirm = confirmSideEffect
-  expect(await outcome("", { confirm, isTTY: false })).toEqual({ asked: "Warning: This deletes t.\n", confirmed: true })
+it("repeats a request that needs consent only after a yes, and fails in a script without --yes", async () => {
+  const refusal = new ConsentNeeded({ kind: "failed", message: "The connector has 3 unsent messages." })
+  const confirm: typeof confirmLoss = (options) => withConsent(options, ({ loss }) => (loss === "accept" ? Effect.void : refusal))
+  expect(await outcome("", { confirm, isTTY: false })).toEqual({ asked: "", confirmed: false })
   expect(await outcome("", { confirm, isTTY: false, yes: true })).toEqual({ asked: "", confirmed: true })
   expect(await outcome("n\n", { confirm })).toMatchObject({ confirmed: false })
+  expect(await outcome("y\n", { confirm })).toEqual({ asked: expect.stringContaining("3 unsent messages"), confirmed: true })
 })
 
 it("asks for the changes of a topic that delete records or replicas, and for no others", () => {

@@ -1,6 +1,7 @@
 /**
  * The admin API as the page sees it: JSON in and out, and the token where one is wanted.
  */
+import type { AdminErrorBody } from "@effectmq/schemas/admin/AdminError"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { signal } from "@preact/signals"
 
@@ -28,7 +29,9 @@ export const keepToken = (given: string): void => {
 export class Refused extends Error {
   constructor(
     readonly status: number,
-    message: string
+    message: string,
+    /** The name by which programs know the refusal. */
+    readonly error?: string
   ) {
     super(message)
   }
@@ -48,8 +51,10 @@ export const addressOf = (path: ReadonlyArray<string>, query: Query = {}): strin
 
 export const authorization = (): Record<string, string> => (token.value === "" ? {} : { authorization: `Bearer ${token.value}` })
 
+const fieldsOf = (body: unknown) => (body ?? {}) as Partial<AdminErrorBody>
+
 export const refusalOf = (status: number, body: unknown): string => {
-  const { message } = (body ?? {}) as { readonly message?: string }
+  const { message } = fieldsOf(body)
   return message ?? (status === 431 ? "the name is too long" : `request failed with status ${status}`)
 }
 
@@ -84,5 +89,5 @@ export const call = async <A>(path: ReadonlyArray<string>, { method = "GET", bod
   if (response.ok) return answer as A
   // Whoever signs in just now is told what was wrong.
   if (response.status === 401 && path[0] !== "sign-in") signInWanted.value = true
-  throw new Refused(response.status, refusalOf(response.status, answer))
+  throw new Refused(response.status, refusalOf(response.status, answer), fieldsOf(answer).error)
 }

@@ -1,10 +1,12 @@
 /**
  * The question before something is lost. There is one for the whole page, so that it stays when the list behind it changes.
  */
+import { consentAdvice, consentRequired } from "@effectmq/schemas/admin/AdminError"
+import type { Consent } from "@effectmq/schemas/admin/Queries"
 import { signal } from "@preact/signals"
 import type { ComponentChildren } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import { call } from "./api.js"
+import { call, Refused } from "./api.js"
 import { useMayChange } from "./rights.js"
 import { Problem } from "./ui.js"
 
@@ -14,9 +16,16 @@ export interface Question {
   /** Names what is lost. */
   readonly question: string
   readonly details?: ComponentChildren
-  readonly act: () => Promise<unknown>
+  /** Passes `consent` as its query if the broker may ask for consent to a loss. */
+  readonly act: (consent: Consent) => Promise<unknown>
   readonly done?: (() => void) | undefined
 }
+
+/** The second question, if the broker has refused the action until the user accepts a loss. */
+const consentQuestion = ({ act, done, label }: Omit<Question, "question">, error: unknown): Question | undefined =>
+  error instanceof Refused && error.error === consentRequired
+    ? { label: `${label} anyway`, question: error.message.replace(consentAdvice, ""), act: () => act({ loss: "accept" }), done }
+    : undefined
 
 const asked = signal<(Question & { readonly answer: (isDone: boolean) => void }) | undefined>(undefined)
 
@@ -33,7 +42,13 @@ export const askIfNeeded = async ({
   ...rest
 }: Omit<Question, "question"> & { readonly question: string | undefined }) => {
   if (question !== undefined) return ask({ question, ...rest })
-  await rest.act()
+  try {
+    await rest.act({})
+  } catch (error) {
+    const second = consentQuestion(rest, error)
+    if (second === undefined) throw error
+    return ask(second)
+  }
   rest.done?.()
   return true
 }
@@ -47,6 +62,8 @@ export const Asked = () => {
     setProblem(undefined)
     if (now === undefined) dialog.current?.close()
     else if (dialog.current?.open === false) dialog.current.showModal()
+    // A repeated key press must not answer a second question.
+    else dialog.current?.querySelector<HTMLElement>("[autofocus]")?.focus()
   }, [now])
   const close = (isDone = false) => {
     asked.value?.answer(isDone)
@@ -55,11 +72,13 @@ export const Asked = () => {
   const go = async (question: Question) => {
     setBusy(true)
     try {
-      await question.act()
+      await question.act({})
       close(true)
       question.done?.()
     } catch (error) {
-      setProblem(error instanceof Error ? error.message : String(error))
+      const second = consentQuestion(question, error)
+      if (second !== undefined && asked.value === question) asked.value = { ...second, answer: asked.value.answer }
+      else setProblem(error instanceof Error ? error.message : String(error))
     }
     setBusy(false)
   }
@@ -94,5 +113,5 @@ export const Act = (question: Question) =>
 
 /** A button that deletes a resource of the admin API after a question. */
 export const Delete = ({ path, ...rest }: Omit<Question, "label" | "act"> & { readonly path: ReadonlyArray<string> }) => (
-  <Act {...rest} label="Delete" act={() => call(path, { method: "DELETE" })} />
+  <Act {...rest} label="Delete" act={(query) => call(path, { method: "DELETE", query })} />
 )

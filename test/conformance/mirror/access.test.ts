@@ -183,7 +183,7 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
 
     const url = `kafka://copier:\${file:source}@${source.address}`
     expect((await create("typed", url, "--acls", "--schema-registry", registries[0])).code).toBe(0)
-    onTestFinished(async () => void (await target.api("DELETE", "mirrors/typed")))
+    onTestFinished(async () => void (await target.api("DELETE", "mirrors/typed?loss=accept")))
     const copiedRules = async () =>
       (await target.admin("GET", "acl")).rules.filter(({ id }: Fields) => id.startsWith("mirror.typed."))
     await until(async () => (await copiedRules()).length > 0, "the ACL is copied")

@@ -26,7 +26,7 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
   /** Mirrors the topics whose names begin with `name`. */
   const mirror = async (name: string, options: object = {}) => {
     onTestFailed(() => console.log(target.process.output.slice(-4000)))
-    onTestFinished(async () => void (await target.api("DELETE", `mirrors/${name}`)))
+    onTestFinished(async () => void (await target.api("DELETE", `mirrors/${name}?loss=accept`)))
     await target.admin("PUT", `mirrors/${name}`, { brokers: [source.address], topics: [`${name}*`], ...options })
   }
   const refusalOfPromotion = async (name: string) => {

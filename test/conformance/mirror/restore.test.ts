@@ -241,3 +241,22 @@ it("a rule on MQTT filters skips no copied record that a restore has replaced at
   await target.admin("PUT", "rules/alert", filterRule)
   await expect.poll(() => target.offset("alerts", 0, -1), { timeout: 20_000 }).toBe(2)
 })
+
+it("a restored mirror copies nothing until it is resumed", { timeout: 90_000 }, async () => {
+  const { source, target } = await sitesWithBackup((site) => site.createTopic("orders"))
+  const backup = `${target.process.dataDir}-backup`
+  onTestFinished(() => rmSync(backup, { recursive: true, force: true }))
+  await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${source.process.kafkaPort}`], topics: ["orders"] })
+  await target.shows("old", /"name":"orders"/)
+  expect(await target.process.command("backup", backup)).toMatchObject({ code: 0 })
+  await target.process.kill9()
+  rmSync(target.process.dataDir, { recursive: true })
+  expect((await target.process.command("restore", backup, "--data-dir", target.process.dataDir)).stdout).toContain("mirror old")
+  await source.produce("orders", 0, ["a"])
+  await target.process.start()
+  await target.shows("old", /paused since the restore/)
+  const partitions = () => target.admin("GET", "topics/orders/partitions")
+  expect(await partitions()).toMatchObject([{ endOffset: 0 }])
+  expect(await target.process.command("mirror", "resume", "old")).toMatchObject({ code: 0 })
+  await expect.poll(partitions, { timeout: 30_000 }).toMatchObject([{ endOffset: 1 }])
+})

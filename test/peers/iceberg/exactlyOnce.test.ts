@@ -184,6 +184,7 @@ it("after restores of one backup, the rollback of a volume, and a new connector"
     const dataDir = join(root, String(length))
     expect(await broker.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
     broker = await started(dataDir)
+    await adminOf(broker).call("POST", "connectors/histories/resume")
     await deliver(length)
   }
 

@@ -177,7 +177,13 @@ export class World {
   async admin(method: string, path: string, body?: object) {
     const [{ adminHeaders, adminUrl }] = this.nodes
     const headers = { ...adminHeaders, "content-type": "application/json" }
-    const answer = await fetchAnew(`${adminUrl}/api/v1/${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) })
+    // A cause deletes its topics and connectors with whatever they still hold.
+    const consent = method === "DELETE" && /^(topics|connectors)\/[^/?]+$/.test(path) ? "?loss=accept" : ""
+    const answer = await fetchAnew(`${adminUrl}/api/v1/${path}${consent}`, {
+      method,
+      headers,
+      ...(body && { body: JSON.stringify(body) })
+    })
     const text = await answer.text()
     if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${text}`)
     return JSON.parse(text || "{}")

@@ -52,9 +52,7 @@ export const checkCapture = (capture: Capture): BackupFindings => {
       ...report("unconfirmed", (groups) => `the latest writes to ${groups} may be missing, because there was no quorum`),
       ...report(
         "absent",
-        (groups) =>
-          `the backup has no replica of ${groups}. Back up all nodes in one command, with --node for each: ` +
-          "separate backups can miss a message that moves between nodes"
+        (groups) => `the backup has no replica of ${groups}. Back up all nodes in one command, with --node for each`
       )
     ]
   }

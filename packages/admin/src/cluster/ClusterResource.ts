@@ -17,6 +17,8 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { audited, badRequest, done, ofMetadata, ok, pathPart } from "../http/AdminRequest.js"
+import { lossText } from "@effectmq/schemas/admin/ShardGroups"
+import { consentRefusal } from "../callers/checkConsent.js"
 import { handle } from "../http/handle.js"
 
 /** Changes of the cluster belong to no tenant. */
@@ -88,17 +90,31 @@ const replicate = handle(coreRoutes, "POST /cluster/replicate", function* (reque
   return ok(moves)
 })
 
+const lossOf = (image: Image, nodeId: number) =>
+  Effect.map(ShardEngines, ({ all }) =>
+    GroupControl.lossOf(
+      image,
+      nodeId,
+      all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
+    )
+  )
+
 const loss = handle(coreRoutes, "GET /cluster/nodes/:nodeId/loss", function* () {
-  const shared = (yield* ShardEngines).all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
   const nodeId = yield* namedNode
   const image = yield* Effect.mapError((yield* Metadata).sync, ofMetadata)
-  return ok({ ...GroupControl.lossOf(image, nodeId, shared), movesFirst: yield* NodeRemoval.isRunning(nodeId) })
+  return ok({ ...(yield* lossOf(image, nodeId)), movesFirst: yield* NodeRemoval.isRunning(nodeId) })
 })
 
 const removeNode = handle(coreRoutes, "DELETE /cluster/nodes/:nodeId", function* (request) {
   const nodeId = yield* namedNode
-  const { loss } = yield* request.query()
-  yield* Effect.mapError(NodeRemoval.removeNode(nodeId, loss), ofMetadata)
+  const { loss = "refuse" } = yield* request.query()
+  yield* Effect.catch(NodeRemoval.removeNode(nodeId, loss), (error) =>
+    Effect.gen(function* () {
+      if (!(error instanceof NodeRemoval.RemovalLosesData)) return yield* ofMetadata(error)
+      const lost = lossText(yield* lossOf((yield* Metadata).image(), nodeId))
+      return yield* consentRefusal(`The data of node ${nodeId} cannot be moved, because it is down. ${lost}`)
+    })
+  )
   yield* auditedChange("cluster-node-remove", nodeId)
   return done
 })

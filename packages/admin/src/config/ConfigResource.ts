@@ -11,6 +11,9 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import { retentionMsOfSetting } from "@effectmq/schemas/metadata/defaultRetention"
+import { checkConsent } from "../callers/checkConsent.js"
+import { lossByDefaultRetention } from "../topics/lossByDefaultRetention.js"
 import { handle } from "../http/handle.js"
 import { runningEntries } from "@effectmq/schemas/admin/ConfigEntries"
 import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
@@ -49,6 +52,11 @@ const judged = (name: string, value: unknown) =>
 /** Two settings can each be valid alone and conflict with each other, so a change applies only to the configuration that it was judged with. */
 const otherKeysUnchanged = Effect.map(Metadata, (metadata) => [sameConfig(metadata.image())])
 
+const retentionKey = "kafka.topic.retentionSeconds"
+
+const lossBySetting = (name: string, value: unknown) =>
+  name === retentionKey && typeof value === "number" ? lossByDefaultRetention(retentionMsOfSetting(value)) : Effect.undefined
+
 const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
   const name = request.params.key
   const wished = yield* request.body()
@@ -56,6 +64,7 @@ const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
     const preconditions = yield* otherKeysUnchanged
     const value = yield* judged(name, wished.value ?? null)
     if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
+    yield* checkConsent(yield* request.query(), lossBySetting(name, value))
     yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key: name, value, preconditions })
     return value
   })
@@ -71,6 +80,7 @@ const unsetKey = handle(coreRoutes, "DELETE /config/:key", function* (request) {
   const attempt = Effect.gen(function* () {
     const preconditions = yield* otherKeysUnchanged
     yield* judged(name, undefined)
+    yield* checkConsent(yield* request.query(), lossBySetting(name, configuredNow(yield* ServerSettings).settings[retentionKey]))
     yield* (yield* Controller).submit({ _tag: "UnsetConfig", ...(yield* stamp), key: name, preconditions })
   })
   yield* readThenWrite(attempt)

@@ -1,6 +1,8 @@
 /**
  * `/topics`, their partitions and what is stored in them.
  */
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
+import { retentionMsOfSetting, settingsForOwnRetention } from "@effectmq/schemas/metadata/defaultRetention"
 import { expectationOf } from "@effectmq/metadata/core/deciders/expectationOf"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/partitions/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -30,6 +32,9 @@ import {
   tenant
 } from "../http/AdminRequest.js"
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "../callers/CallerRights.js"
+import { checkConsent } from "../callers/checkConsent.js"
+import { countRecords } from "./countRecords.js"
+import { lossByBufferChange, lossByDeletion, placeOfTopic } from "./jobLoss.js"
 import { handle } from "../http/handle.js"
 import { checkMayConfigure, checkMayCreate } from "./checkTopicRetention.js"
 import { isForwarded } from "./isForwarded.js"
@@ -93,6 +98,16 @@ const checkMayBind = (tenantId: string, name: string, filter: string, stream?: s
     yield* checkMayRead(tenantId, what, (permissions) => permissions.subscribe(filter))
   })
 
+/** The settings that keep a retention which the caller has chosen from following the default. It is empty if none are needed. */
+const ownRetentionMark = (retentionMs: number | null | undefined, settings: Topic["settings"]) =>
+  Effect.gen(function* () {
+    if (retentionMs === undefined) return {}
+    const defaultMs = retentionMsOfSetting((yield* ServerSettings).live.current["kafka.topic.retentionSeconds"])
+    const topic = { retentionMs: retentionMs ?? undefined, settings }
+    const marked = settingsForOwnRetention(topic, defaultMs, isFinalized((yield* Metadata).image()))
+    return marked === settings ? {} : { settings: marked }
+  })
+
 const createTopic = handle(coreRoutes, "PUT /topics/:name", function* (request) {
   const tenantId = yield* tenant
   const { name } = request.params
@@ -109,14 +124,16 @@ const createTopic = handle(coreRoutes, "PUT /topics/:name", function* (request) 
   const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })
   yield* checkEngine(storage.engine, wished.engine !== undefined, wished)
   const controller = yield* Controller
-  const command = { _tag: "CreateTopic", ...(yield* stamp), tenant: tenantId, name, ...wished, ...storage } as const
+  const mark = yield* ownRetentionMark(wished.retentionMs, wished.settings)
+  const command = { _tag: "CreateTopic", ...(yield* stamp), tenant: tenantId, name, ...wished, ...mark, ...storage } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)
   yield* audited(tenantId, "topic-create", name)
   return created(yield* show(tenantId, name))
 })
 
 const configureTopic = handle(coreRoutes, "PATCH /topics/:name", function* (request) {
-  const tenantId = yield* tenant
+  const query = yield* request.query()
+  const tenantId = yield* knownTenant(query.tenant)
   const { name } = request.params
   const { replicas: asked, ...wished } = yield* request.body()
   // The rights and the engine are checked against the topic as it is, so the change applies only to that state.
@@ -137,7 +154,13 @@ const configureTopic = handle(coreRoutes, "PATCH /topics/:name", function* (requ
       yield* checkEngine(engine, wished.engine !== undefined, { cleanup, durability, settings })
     }
     const controller = yield* Controller
-    const changed = { ...wished, ...replicas, ...(wished.engine === undefined ? {} : { engine }) }
+    yield* checkConsent(query, lossByBufferChange(before, { ...wished, replicas: asked }))
+    const changed = {
+      ...wished,
+      ...(yield* ownRetentionMark(wished.retentionMs, settings)),
+      ...replicas,
+      ...(wished.engine === undefined ? {} : { engine })
+    }
     yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant: tenantId, name, ...changed, expected })
   })
   yield* readThenWrite(attempt)
@@ -146,7 +169,10 @@ const configureTopic = handle(coreRoutes, "PATCH /topics/:name", function* (requ
 })
 
 const partitionsOfTopic = handle(coreRoutes, "GET /topics/:name/partitions", function* (request) {
-  return ok(yield* TopicShards.partitions(yield* show(yield* tenant, request.params.name)))
+  const query = yield* request.query()
+  const topic = yield* show(yield* knownTenant(query.tenant), request.params.name)
+  const partitions = yield* TopicShards.partitions(topic)
+  return ok(query.count === undefined ? partitions : yield* countRecords(topic, partitions))
 })
 
 const readTopic = handle(coreRoutes, "GET /topics/:name/records", function* (request) {
@@ -157,10 +183,12 @@ const readTopic = handle(coreRoutes, "GET /topics/:name/records", function* (req
 })
 
 const deleteTopic = handle(coreRoutes, "DELETE /topics/:name", function* (request) {
-  const tenantId = yield* tenant
+  const query = yield* request.query()
+  const tenantId = yield* knownTenant(query.tenant)
   const { name } = request.params
   const topic = yield* show(tenantId, name)
   yield* checkNotDenied(tenantId, `delete the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
+  yield* checkConsent(query, lossByDeletion(tenantId, `The topic ${name}`, placeOfTopic(topic)))
   const controller = yield* Controller
   const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(topic) } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)

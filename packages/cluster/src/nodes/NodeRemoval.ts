@@ -1,7 +1,7 @@
 /**
  * Removes a node from the cluster. A running node is drained first, so that its removal loses nothing.
  *
- * Invariant: data is given up only if the caller accepts that, or if it has not said and the node was already down when the removal began.
+ * Invariant: data is given up only if the caller accepts that.
  */
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -18,8 +18,11 @@ import { isSameSet } from "../placement/core/Layout.js"
 import { reconcile } from "../placement/core/reconcile.js"
 import { drain, lossOf } from "../placement/GroupControl.js"
 
-/** `accept`: the node is removed at once, whatever is lost. `refuse`: not even the data of a failed node is given up. */
-export type LossPolicy = "accept" | "refuse" | undefined
+/** `accept`: the node is removed at once, whatever is lost. */
+export type LossPolicy = "accept" | "refuse"
+
+/** The node is down, so the data that only it has cannot be moved. */
+export class RemovalLosesData extends InvalidMembership {}
 
 const pollMs = 250
 /** Below the five minutes after which common HTTP clients give up. */
@@ -121,9 +124,10 @@ export const removeNode = (
     yield* Effect.retry(metadata.sync, { schedule, while: () => metadata.fault() === undefined })
     if (yield* isRunning(nodeId)) return yield* drainAndRemove(nodeId)
     const loss = lossOf(metadata.image(), nodeId, [])
-    if (policy === "refuse" && losesData(loss)) {
+    if (losesData(loss)) {
       const groupIds = [...loss.lostGroups, ...loss.reducedGroups].join(", ")
-      return yield* refusal(nodeId, `it is down, so the data of the shard groups ${groupIds} cannot be moved`)
+      const reason = `cannot remove node ${nodeId}: it is down, so the data of the shard groups ${groupIds} cannot be moved`
+      return yield* new RemovalLosesData({ nodeId, reason })
     }
     yield* control.removeNode(nodeId)
   })

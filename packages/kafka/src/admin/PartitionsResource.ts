@@ -3,7 +3,9 @@
  * must keep the sequences of the producers. Every other node answers 404, so that the request is passed on.
  */
 import { checkNotDenied, deniesWriting } from "@effectmq/admin/callers/CallerRights"
-import { AdminError, audited, badRequest, done, notFound, tenant } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, badRequest, done, knownTenant, notFound } from "@effectmq/admin/http/AdminRequest"
+import { checkConsent } from "@effectmq/admin/callers/checkConsent"
+import { lossByTrim } from "@effectmq/admin/topics/jobLoss"
 import { handle } from "@effectmq/admin/http/handle"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
@@ -23,7 +25,8 @@ const storageFailure = (error: StorageError | OffsetOutOfRange): AdminError => {
 
 export const handlers = [
   handle(kafkaRoutes, "POST /partitions/:name/trim", function* (request) {
-    const tenantId = yield* tenant
+    const query = yield* request.query()
+    const tenantId = yield* knownTenant(query.tenant)
     const { name } = request.params
     const { beforeOffset, partition: index } = yield* request.body()
     const topics = yield* Effect.mapError((yield* ConsumerGroups).topics(tenantId), storageFailure)
@@ -45,6 +48,7 @@ export const handlers = [
     if (beforeOffset > shard.committedOffset())
       return yield* conflict(`partition ${index} of ${name} ends at offset ${shard.committedOffset()}`)
     if (beforeOffset <= shard.startOffset()) return done
+    yield* checkConsent(query, lossByTrim(topic))
     yield* audited(tenantId, "records-delete", name, `partition ${index} before offset ${beforeOffset}`)
     producers.beforeTrim(beforeOffset)
     yield* Effect.mapError(shard.trim(beforeOffset), storageFailure)

@@ -31,7 +31,7 @@ export interface ShownConfig {
   readonly synonyms?: ReadonlyArray<Synonym>
 }
 
-/** A value that was the default when the topic was created is reported as a default, so that tools see no drift. */
+/** A value that came from an earlier default is still reported as a default, so that tools see no drift. */
 export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): ReadonlyArray<ShownConfig> => {
   const { inherited, own: texts } = configsOfTopic(topic, options)
   const shown = configDefinitions.filter(({ name }) => texts.has(name) || !kafka3ConfigNames.has(name))

@@ -5,6 +5,7 @@
  * What the metadata have a field for is kept there, so that it is the same to every protocol; the rest is kept as the topic's settings.
  */
 import { EngineName } from "@effectmq/schemas/Ids"
+import { givenPrefix, inheritedPrefix, retentionFloorKey } from "@effectmq/schemas/metadata/defaultRetention"
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { topicShardDefaults } from "@effectmq/storage/topics/TopicShard"
 import * as Schema from "effect/Schema"
@@ -40,6 +41,7 @@ const cleanupOf = (text: string): TopicConfig["cleanup"] | undefined => {
 export const topicBatchBytesMax = 16 * 1024 * 1024
 
 export const mqttFilterName = "effectmq.mqtt.filter"
+const retentionName = "retention.ms"
 const durabilityName = "effectmq.durability"
 const aheadMsName = "message.timestamp.after.max.ms"
 const behindMsName = "message.timestamp.before.max.ms"
@@ -69,7 +71,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     isSetting: false
   },
   {
-    name: "retention.ms",
+    name: retentionName,
     type: configType.long,
     doc: "How long records are kept; -1 for no limit.",
     fallback: ({ retentionMs }) => limitText(retentionMs),
@@ -277,31 +279,19 @@ const plainFieldsOf = (texts: Texts, options: KafkaOptions): ConfigFields => {
     engine: textOf(engineConfigName),
     cleanup: cleanupOf(textOf("cleanup.policy") ?? "") ?? "delete",
     durability: textOf(durabilityName) as TopicConfig["durability"],
-    retentionMs: limitOf(textOf("retention.ms")),
+    retentionMs: limitOf(textOf(retentionName)),
     retentionBytes: limitOf(textOf("retention.bytes")),
     mqttFilter: textOf(mqttFilterName) || undefined
   }
 }
 
-/**
- * A field does not tell that it was set to its default, nor how it was spelled (`delete,compact`). A setting with this prefix does. It counts
- * only while the field agrees with it: other tools change the field alone.
- */
-const givenPrefix = "kafka.given."
-
-/**
- * A topic keeps the retention and the engine that were the defaults at its creation. A setting with this prefix records such a value, unless it
- * is the built-in default. Like the other prefix, it counts only while the field agrees with it.
- */
-const inheritedPrefix = "kafka.inherited."
-
 /** The fields whose default an operator can change. */
-const inheritableNames: ReadonlySet<string> = new Set(["retention.ms", engineConfigName])
+const inheritableNames: ReadonlySet<string> = new Set([retentionName, engineConfigName])
 
 const builtInDefaultOf = ({ fallback }: ConfigDefinition, options: KafkaOptions): string =>
   fallback({ ...options, retentionMs: defaultKafkaOptions.retentionMs, topicEngine: undefined })
 
-/** `own` has the configs that are set on the topic. `inherited` has the earlier defaults that the topic still uses. */
+/** `own` has the configs that are set on the topic. `inherited` has the values that came from a default, and may differ from it now. */
 export const configsOfTopic = (
   topic: ConfigFields,
   options: KafkaOptions
@@ -316,7 +306,7 @@ export const configsOfTopic = (
       const isInherited =
         inheritableNames.has(name) && text === (settingOf(topic, inheritedPrefix + name) ?? builtInDefaultOf(definition, options))
       ;(isInherited ? inherited : own).set(name, text)
-    }
+    } else if (text !== undefined && name === retentionName) inherited.set(name, text)
   }
   return { own, inherited }
 }
@@ -344,9 +334,11 @@ export const fieldsOf = (
   inherited: Texts = new Map()
 ): ConfigFields => {
   const fields = plainFieldsOf(new Map([...inherited, ...texts]), options)
-  const settings = others.filter(
-    ({ key }) => !definitionByName.has(key) && !key.startsWith(givenPrefix) && !key.startsWith(inheritedPrefix)
-  )
+  const keepsRetention = inherited.has(retentionName) && !texts.has(retentionName)
+  const isRewritten = (key: string) =>
+    key === retentionFloorKey ? !keepsRetention : key.startsWith(givenPrefix) || key.startsWith(inheritedPrefix)
+  const settings = others.filter(({ key }) => !definitionByName.has(key) && !isRewritten(key))
+  if (!keepsRetention && !texts.has(retentionName)) settings.push({ key: retentionFloorKey, value: "0" })
   const canTier = fields.engine === "file" && fields.cleanup === "delete"
   for (const definition of configDefinitions) {
     const { fallback, isSetting, name, read } = definition
@@ -360,7 +352,11 @@ export const fieldsOf = (
     // Tools write back all that they were shown, and this default is also shown for topics that cannot follow it.
     if (name === topicSettingName.tier && value === "true" && options.isTierUsual === true && !canTier) continue
     if (isSetting) settings.push({ key: name, value })
-    else if (value === fallback(options) || value !== read(fields) || value === builtInDefaultOf(definition, options))
+    else if (
+      name === retentionName ||
+      [fallback(options), builtInDefaultOf(definition, options)].includes(value) ||
+      value !== read(fields)
+    )
       settings.push({ key: givenPrefix + name, value })
   }
   return { ...fields, durability: settings.reduce(durabilityFor, fields.durability), settings }

@@ -7,7 +7,7 @@ import type { Metadata } from "@effectmq/metadata/Metadata"
 import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
-import { type ClusterMirror, clusterMirrors, type MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { type ClusterMirror, clusterMirrors, isMirrorPaused, type MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -85,18 +85,26 @@ export const start = (parts: Omit<MirrorHost, "limits" | "run" | "log">) =>
         (topics) => new MirrorContext(host, { tenant, name, id: value.id }, value.options, topics)
       )
 
-    const runningByKey = new Map<string, { readonly running: RunningMirror; readonly ended: Promise<unknown> }>()
+    const runningByKey = new Map<
+      string,
+      { readonly running: RunningMirror; readonly isPaused: boolean; readonly ended: Promise<unknown> }
+    >()
     const runningOf = (mirror: Mirror): RunningMirror => {
       const before = runningByKey.get(keyOf(mirror))
       const { context } = before?.running ?? {}
       const isSame =
         context?.identity.id === mirror.value.id && JSON.stringify(context.options) === JSON.stringify(mirror.value.options)
-      if (before !== undefined && isSame) return before.running
+      const isPaused = isMirrorPaused(mirror.value)
+      if (before?.isPaused === isPaused && isSame) return before.running
       before?.running.close()
       const running = new RunningMirror(Effect.runSync(contextOf(mirror)))
+      if (isPaused) {
+        const problems = [`paused since the restore: run effectmq mirror resume ${mirror.name}`]
+        running.reportsByJob.set("restore", { problems, warnings: [], failingSinceMs: performance.now() })
+      }
       // Two runs must never append to one partition at the same time.
-      const ended = Promise.all([isCurrent, before?.ended]).then(([mayRun]) => (mayRun ? running.run() : undefined))
-      runningByKey.set(keyOf(mirror), { running, ended })
+      const ended = Promise.all([isCurrent, before?.ended]).then(([mayRun]) => (mayRun && !isPaused ? running.run() : undefined))
+      runningByKey.set(keyOf(mirror), { running, isPaused, ended })
       return running
     }
     const stopFollowing = Definitions.follow(metadata, clusterMirrors, (changes) => {

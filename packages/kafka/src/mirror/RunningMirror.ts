@@ -3,8 +3,7 @@
  * the cluster's single jobs also copies topics, configs, ACLs and schemas, and completes a promotion. If two nodes do that for a moment,
  * the conditions of their changes keep the result right.
  */
-import { groupsOf, runsSingleJobs } from "@effectmq/metadata/core/placement/Groups"
-import { sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
+import { hasSingleJobs } from "@effectmq/metadata/core/placement/Placement"
 import { followsSchemas, schemaIdsLeftToSource } from "@effectmq/schemas/metadata/ClusterMirror"
 import { checkAdopted } from "./checkAdopted.js"
 import { compareSides } from "./comparison/compareSides.js"
@@ -113,11 +112,7 @@ export class RunningMirror {
   }
 
   private get isHome(): boolean {
-    const image = this.context.host.metadata.image()
-    const { nodeId } = this.context.topics
-    return (
-      !sharesPartitions(image) || groupsOf(image).some(({ groupId, owner }) => owner === nodeId && runsSingleJobs(image, groupId))
-    )
+    return hasSingleJobs(this.context.host.metadata.image(), this.context.topics.nodeId)
   }
 
   private async repeat(job: string, pauseMs: number, round: () => Promise<Findings | undefined>): Promise<void> {

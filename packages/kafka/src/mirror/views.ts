@@ -3,7 +3,7 @@
  */
 import type * as Definitions from "@effectmq/metadata/Definitions"
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
-import type { ClusterMirror } from "@effectmq/schemas/metadata/ClusterMirror"
+import { type ClusterMirror, isMirrorPaused } from "@effectmq/schemas/metadata/ClusterMirror"
 import { listed, recordDifferencesOf } from "./comparison/differences.js"
 import { withoutSecrets } from "./core/options.js"
 import { copyKey } from "./Fetchers.js"
@@ -79,6 +79,7 @@ export const viewOf = (running: RunningMirror, { name, value }: Definitions.Defi
   return {
     name,
     state: stateOf(value),
+    ...(isMirrorPaused(value) && { isPausedByRestore: true }),
     options: withoutSecrets(value.options),
     problems: reports.flatMap(({ problems }) => problems),
     warnings: reports.flatMap(({ warnings }) => warnings),

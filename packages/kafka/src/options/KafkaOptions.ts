@@ -1,6 +1,7 @@
 /**
  * What a Kafka server does, with its defaults. Names in brackets are those of Kafka's own broker settings.
  */
+import { builtInRetentionMs } from "@effectmq/schemas/metadata/defaultRetention"
 import type { DelayedLimits } from "@effectmq/messaging/delayed/Delayed"
 import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
@@ -76,7 +77,7 @@ export const defaultKafkaOptions: KafkaOptions = {
   engine: "file",
   autoCreateTopics: true,
   partitions: 1,
-  retentionMs: 7 * 24 * 60 * 60 * 1000,
+  retentionMs: builtInRetentionMs,
   requestBytesMax: 100 * 1024 * 1024,
   unfinishedBytesMax: 256 * 1024 * 1024,
   fetchBytesMax: 16 * 1024 * 1024,

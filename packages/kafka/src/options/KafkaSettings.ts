@@ -1,6 +1,7 @@
 /**
  * The settings as options of Kafka.
  */
+import { retentionMsOfSetting } from "@effectmq/schemas/metadata/defaultRetention"
 import type { KafkaOptions } from "./KafkaOptions.js"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 
@@ -8,7 +9,6 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 const unlessZero = (value: number): number | undefined => (value === 0 ? undefined : value)
 
 export const kafkaOptions = (settings: Settings): KafkaOptions => {
-  const retentionSeconds = unlessZero(settings["kafka.topic.retentionSeconds"])
   return {
     tenant: settings["kafka.tenant"],
     nodeId: settings["node.id"],
@@ -22,7 +22,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     isTierUsual: settings["storage.tier.store"] !== "none" && settings["storage.tier.allTopics"],
     autoCreateTopics: settings["kafka.autoCreateTopics"],
     partitions: settings["kafka.topic.partitions"],
-    retentionMs: retentionSeconds === undefined ? undefined : retentionSeconds * 1000,
+    retentionMs: retentionMsOfSetting(settings["kafka.topic.retentionSeconds"]),
     requestBytesMax: settings["kafka.maxRequestBytes"],
     requestElementsMax: settings["kafka.requestElementsMax"],
     unsettledRecordsMax: settings["kafka.groups.unsettledRecordsMax"],

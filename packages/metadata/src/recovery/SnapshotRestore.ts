@@ -4,7 +4,7 @@
  *
  * What the file says of the old cluster's nodes is left out by default: the new ones register anew. The cluster keeps its id.
  */
-import { reducedTo } from "../core/placement/Groups.js"
+import { groupsOf, reducedTo } from "../core/placement/Groups.js"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -24,6 +24,7 @@ import type { Image } from "../core/image/Image.js"
 import { isInternalTopic } from "../core/placement/Placement.js"
 import { inNewHistory } from "../core/cluster/recoveredImage.js"
 import { Table } from "../core/image/Table.js"
+import { pauseOutsideJobs } from "./pauseOutsideJobs.js"
 import { isSeedable, seed } from "./seed.js"
 import { readContent } from "../replication/snapshots.js"
 
@@ -43,18 +44,31 @@ export interface Restored {
   /** Without those of the broker itself. */
   readonly topics: number
   readonly users: number
+  /** The jobs that wait for the operator, such as `connector billing`. */
+  readonly pausedJobs: ReadonlyArray<string>
 }
 
 const restoredOf = (image: Image): Restored => ({
   clusterId: image.cluster?.clusterId ?? "",
   version: image.version,
   topics: [...image.topicsByName.values()].filter(({ name }) => !isInternalTopic(name)).length,
-  users: image.usersByName.size
+  users: image.usersByName.size,
+  pausedJobs: pauseOutsideJobs(image).map(
+    ({ kind, name, tenant }) =>
+      `${kind.replace("cluster-", "")} ${name}${tenant === defaultTenant ? "" : ` of the tenant ${tenant}`}`
+  )
 })
 
 /** Reads the file whole, and says what is in it. */
 export const inspect = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Restored, RestoreRefused> =>
   Effect.map(read(chunks), ({ image }) => restoredOf(image))
+
+/** The nodes that were captured with these metadata, and the replicas of each shard group that has data. */
+export const layoutOf = (chunks: ReadonlyArray<Uint8Array>) =>
+  Effect.map(read(chunks), ({ backupNodeIds = [], image }) => ({
+    backupNodeIds,
+    groups: groupsOf(image).filter(({ isNew }) => !isNew)
+  }))
 
 const read = (chunks: ReadonlyArray<Uint8Array>) =>
   Effect.flatMap(readContent(chunks), (content) =>
@@ -130,7 +144,13 @@ export const restore = (
     )
     const applyAll = (start: Image, events: ReadonlyArray<MetadataEvent>) =>
       events.reduce((after, event) => apply(after, event, image.version), start)
-    const restored = applyAll(image, [...forgotten, ...forgetDeletions(image), ...recordHistories(image), recordRewind(image)])
+    const restored = applyAll(image, [
+      ...forgotten,
+      ...forgetDeletions(image),
+      ...pauseOutsideJobs(image),
+      ...recordHistories(image),
+      recordRewind(image)
+    ])
     const kept = applyAll(restored, keepLevel(image, { ...restored, nodesById }, image.version))
     // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
     const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()

@@ -2,8 +2,19 @@
  * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
  */
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
-import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  done,
+  knownTenant,
+  ofMetadata,
+  ok,
+  tenant
+} from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
+import { checkConsent } from "@effectmq/admin/callers/checkConsent"
 import { handle } from "@effectmq/admin/http/handle"
 import * as TopicShards from "@effectmq/admin/topics/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -19,8 +30,10 @@ import {
   connectors,
   ownDeadLetterTopicOf,
   ownTopicOf,
-  sentTopicOf
+  sentTopicOf,
+  waitsAfterRestore
 } from "@effectmq/schemas/metadata/Connector"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { unmarkedCopyStateOf } from "@effectmq/security/acl/core/connectorTopics"
@@ -32,6 +45,7 @@ import { withoutSecrets } from "../definitions/core/secrets.js"
 import { NodeRules } from "../engine/NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
 import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
+import { endOf, unsentMessages } from "./unsentMessages.js"
 
 /** The run is part of a bridge's client id. */
 const runBytes = 6
@@ -39,7 +53,8 @@ const runBytes = 6
 const viewOf = ({ name, tenant, value }: Definitions.Defined<Connector>) =>
   Effect.zipWith(NodeRules, callerMay(tenant), ({ tallies }, may): ConnectorView => {
     const options = withoutSecrets(value.options)
-    return { name, ...connectorInWords(options), options, status: tallies.of("connector", tenant, name).status(may) }
+    const status = tallies.of("connector", tenant, name).status(may)
+    return { name, ...connectorInWords(options), options, ...(waitsAfterRestore(value) && { isPausedByRestore: true }), status }
   })
 
 const conflict = (message: string) => Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
@@ -103,7 +118,8 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
     if (options.filter !== undefined) yield* refuseIfUsed(tenantId, name)
     yield* createOwnTopic(tenantId, ownTopicOf(name), name, options.filter)
   }
-  yield* write(tenantId, Definitions.put(connectors, name, { options, ...run }, before?.revision ?? 0))
+  const isPausedByRestore = options.isPaused === true ? before?.value.isPausedByRestore : undefined
+  yield* write(tenantId, Definitions.put(connectors, name, { options, ...run, isPausedByRestore }, before?.revision ?? 0))
   const view = yield* viewOf(yield* found(connectors, tenantId, name))
   yield* audited(tenantId, "connector-put", name, options.type)
   return ok(view)
@@ -112,18 +128,44 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
 const pause = (isPaused: boolean) =>
   Effect.gen(function* () {
     const { name, revision, tenant: tenantId, value } = yield* named(connectors)
-    yield* write(tenantId, Definitions.put(connectors, name, { ...value, options: { ...value.options, isPaused } }, revision))
+    const changed = { ...value, options: { ...value.options, isPaused }, isPausedByRestore: undefined }
+    yield* write(tenantId, Definitions.put(connectors, name, changed, revision))
     yield* audited(tenantId, isPaused ? "connector-pause" : "connector-resume", name)
     return done
   })
 
-const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function* () {
-  const { name, revision, tenant: tenantId, value } = yield* named(connectors)
-  const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
+const lossByDeletion = (name: string, own: Topic) =>
+  Effect.gen(function* () {
+    const count = yield* unsentMessages(own, (yield* NodeRules).tallies.of("connector", own.tenant, name))
+    if (count === 0) return undefined
+    const unsent =
+      count === undefined ? "may have unsent messages" : `has ${count} unsent ${count === 1 ? "message" : "messages"}`
+    return `The connector ${name} ${unsent}, which are deleted with it. To keep them, replace the connector instead.`
+  })
+
+const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function* (request) {
+  const query = yield* request.query()
+  const {
+    name,
+    revision,
+    tenant: tenantId,
+    value
+  } = yield* found(connectors, yield* knownTenant(query.tenant), request.params.name)
+  const own = hasOwnTopic(name, value.options) ? topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name)) : undefined
   yield* refuseIfUsed(tenantId, name)
+  const endBefore = own && (yield* endOf(own))
+  if (own !== undefined) yield* checkConsent(query, lossByDeletion(name, own))
   yield* write(tenantId, Definitions.remove(connectors, name, revision))
   yield* audited(tenantId, "connector-delete", name)
-  if (own === undefined || !hasOwnTopic(name, value.options)) return done
+  if (own === undefined) return done
+  if (query.loss === undefined) {
+    // Nobody has consented to the loss of messages that arrive during the deletion.
+    yield* createOwnTopic(tenantId, own.name, name)
+    if ((yield* endOf(own)) !== endBefore) {
+      const warning = Effect.logWarning("the topic of a deleted connector is kept, because it got messages during the deletion")
+      return yield* Effect.as(Effect.annotateLogs(warning, { tenant: tenantId, topic: own.name }), done)
+    }
+  }
   const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(own) } as const
   const deletion = Effect.catchTag((yield* Controller).submit(command), "UnknownTopic", () => Effect.void)
   yield* Effect.mapError(deletion, ofMetadata)

@@ -64,5 +64,7 @@ export const azureCredentialsFor = (settings: Settings, azure: AzureTarget): Eff
 export const openContainer = (settings: Settings, azure: AzureTarget) =>
   Effect.gen(function* () {
     const { layer } = yield* attempt(() => import("@effectmq/storage/objectStores/azure/AzureObjectStore"))
-    return yield* open(layer({ ...azure, credentials: yield* azureCredentialsFor(settings, azure), attemptsMax: 2 }))
+    const credentials = yield* azureCredentialsFor(settings, azure)
+    // A Parquet connector needs an order only among the files of one folder.
+    return yield* open(layer({ ...azure, credentials, attemptsMax: 2, acceptsHierarchy: true }))
   })

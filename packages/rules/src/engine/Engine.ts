@@ -14,7 +14,9 @@ import {
   type ConnectorOptions,
   connectors,
   ownDeadLetterTopicOf,
-  sentTopicOf
+  ownTopicOf,
+  sentTopicOf,
+  waitsAfterRestore
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
@@ -39,6 +41,7 @@ import { awaitedMirrorOf, inboundAwaitedMirrorOf } from "../jobs/secondSite.js"
 import { serveGroup, type Work, type WorkList } from "./serveGroup.js"
 import type { JobKind } from "../jobs/Tallies.js"
 import { tryReaders } from "./tryReaders.js"
+import { inputProblemOf, recreateBuffers } from "./watchInputs.js"
 
 const workOfRule = (host: JobHost, { name, revision, tenant, value }: Definitions.Defined<Rule>): Work => {
   const compiled = new CompiledRule(value)
@@ -119,10 +122,8 @@ const feedOf = (options: ConnectorOptions): Work["feed"] => {
   return options.from.url === undefined || options.to.url === undefined ? "of-queue" : "remote"
 }
 
-const workOfConnector = (
-  host: JobHost,
-  { name, revision, tenant, value: { options, run, startOffsets } }: Definitions.Defined<Stored>
-): Work => {
+const workOfConnector = (host: JobHost, { name, revision, tenant, value }: Definitions.Defined<Stored>): Work => {
+  const { options, run, startOffsets } = value
   const { deadLetterTopic = ownDeadLetterTopicOf(name), isPaused, user } = options
   const topic = sentTopicOf(name, options)
   // No right covers the messages of another broker.
@@ -136,6 +137,8 @@ const workOfConnector = (
   return {
     job,
     topics: topic === undefined ? [] : [topic],
+    buffer: topic === ownTopicOf(name) ? { filter: options.filter } : undefined,
+    waitsAfterRestore: waitsAfterRestore(value),
     feed: feedOf(options),
     into: options.type === "kafka" ? options.intoTopic : undefined,
     open: (placement) => Effect.flatMap(usable(host, options), (resolved) => open(job, resolved, placement))
@@ -144,6 +147,10 @@ const workOfConnector = (
 
 const showingWait = (work: Work): Work => {
   const { host, settings, tally, tenant } = work.job
+  tally.obstacle = () =>
+    work.waitsAfterRestore === true
+      ? `paused since the restore: run effectmq connector resume ${work.job.name}`
+      : inputProblemOf(host.metadata.image(), work)
   tally.awaitedMirror = () => {
     const image = host.metadata.image()
     const topics = work.topics.flatMap((name) => topicOf(image, tenant, name) ?? [])
@@ -209,7 +216,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
         return () => void listeners.delete(listener)
       }
     }
-    stops.push(readAccessEvents(messaging.accessEvents, works))
+    stops.push(recreateBuffers(metadata, works), readAccessEvents(messaging.accessEvents, works))
     return {
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,

@@ -39,6 +39,9 @@ import { type Placed, type Share, shareOf, signatureOf } from "./shareOf.js"
 /** A rule or a connector as it is defined now. */
 export interface Work extends Placed {
   readonly job: Job
+  /** Present if the job is a connector with a topic of its own. */
+  readonly buffer?: { readonly filter: string | undefined } | undefined
+  readonly waitsAfterRestore?: boolean
   open(placement: Placement): Effect.Effect<Connector, Outage, Scope | Metadata>
 }
 

@@ -41,7 +41,7 @@ export interface JobHost {
   currentSettings(): Settings
   environmentOf(tenant: string): Environment
   /** Unless it exists. With `owner`, it is marked as the own topic of the job with that name. */
-  createTopic(tenant: string, name: string, owner: string | undefined): Promise<void>
+  createTopic(tenant: string, name: string, owner: string | undefined, mqttFilter?: string): Promise<void>
   /** See `adaptCopy` in admin/topics. */
   adaptCopy(copy: Topic, source: SourceLayout): Promise<string | undefined>
 }

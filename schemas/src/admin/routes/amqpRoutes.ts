@@ -21,7 +21,7 @@ const tag = "management"
 
 const condition = Schema.optional(BooleanText)
 
-export const DeleteExchangeQuery = Schema.Struct({ ...Queries.TenantQuery.fields, ifUnused: condition })
+export const DeleteExchangeQuery = Schema.Struct({ ...Queries.ConsentQuery.fields, ifUnused: condition })
 
 export const DeleteQueueQuery = Schema.Struct({ ...DeleteExchangeQuery.fields, ifEmpty: condition })
 

@@ -123,10 +123,12 @@ export const coreRoutes = {
   "GET /config": viewer("Every key with its value and where it came from", { answer: Config.ConfigList }),
   "GET /config/:key": viewer("One key", { answer: Config.ConfigEntry }),
   "PUT /config/:key": administrator("Sets a dynamic key for the whole cluster", {
+    query: Queries.ConsentQuery,
     body: Config.PutConfigBody,
     answer: Config.ConfigEntry
   }),
   "DELETE /config/:key": administrator("Unsets it; returns the value that then applies", {
+    query: Queries.ConsentQuery,
     answer: Schema.NullOr(Config.ConfigEntry)
   }),
 
@@ -216,11 +218,18 @@ export const coreRoutes = {
     answer: Topics.TopicDetailsList
   }),
   "GET /topics/:name": viewer("One topic", { query, answer: Topic }),
-  "GET /topics/:name/partitions": viewer("Offsets and size of each partition", { query, answer: Topics.TopicPartitionList }),
+  "GET /topics/:name/partitions": viewer("Offsets and size of each partition", {
+    query: Queries.PartitionsQuery,
+    answer: Topics.TopicPartitionList
+  }),
   "GET /topics/:name/records": viewer("Stored records", { query: Queries.RecordsQuery, answer: Topics.TopicRecords }),
   "PUT /topics/:name": operator("Makes a topic", { query, body: Topics.CreateTopicBody, answer: Topic }),
-  "PATCH /topics/:name": operator("Changes a topic", { query, body: Topics.ConfigureTopicBody, answer: Topic }),
-  "DELETE /topics/:name": operator("Deletes a topic and its data", { query }),
+  "PATCH /topics/:name": operator("Changes a topic", {
+    query: Queries.ConsentQuery,
+    body: Topics.ConfigureTopicBody,
+    answer: Topic
+  }),
+  "DELETE /topics/:name": operator("Deletes a topic and its data", { query: Queries.ConsentQuery }),
 
   "POST /storage/open": administrator("Recovers topics that are in an object store or HDFS but not in the cluster", {
     answer: OpenedTopicList

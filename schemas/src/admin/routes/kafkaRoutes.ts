@@ -22,5 +22,8 @@ export const kafkaRoutes = {
     answer: Groups.OffsetChangeList
   }),
   "DELETE /groups/:group": operator("Deletes an empty group", { query }),
-  "POST /partitions/:name/trim": operator("Deletes the oldest records of a partition", { query, body: TrimBody })
+  "POST /partitions/:name/trim": operator("Deletes the oldest records of a partition", {
+    query: Queries.ConsentQuery,
+    body: TrimBody
+  })
 }

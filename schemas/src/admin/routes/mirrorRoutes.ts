@@ -26,10 +26,12 @@ export const mirrorRoutes = {
     answer: MirrorView
   }),
   "POST /mirrors/:name/failover": administrator("Makes its topics writable without the source", { query, answer: MirrorView }),
-  "POST /mirrors/:name/resume": administrator("Continues to copy the partitions of a topic whose history could not be checked", {
+  "POST /mirrors/:name/resume": administrator("Continues after a restore, or with a topic whose history could not be checked", {
     query,
     body: ResumeMirrorBody,
     answer: MirrorView
   }),
-  "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", { query })
+  "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", {
+    query: Queries.ConsentQuery
+  })
 }

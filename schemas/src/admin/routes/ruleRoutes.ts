@@ -34,7 +34,9 @@ export const ruleRoutes = {
     body: Rules.PutConnectorBody,
     answer: Rules.ConnectorView
   }),
-  "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", { query }),
+  "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", {
+    query: Queries.ConsentQuery
+  }),
   "POST /connectors/:name/pause": operator("Pauses a connector", { query }),
   "POST /connectors/:name/resume": operator("Resumes it", { query })
 }

@@ -4,7 +4,7 @@
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { IncomingMessage } from "node:http"
 import process from "node:process"
-import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
+import { AdminErrorBody, consentRequired, staleHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Flag from "effect/cli/Flag"
 import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
@@ -13,7 +13,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import { CliFailure, failed, unreachable, usage } from "../CliFailure.js"
+import { CliFailure, ConsentNeeded, failed, unreachable, usage } from "../CliFailure.js"
 import * as Flags from "../options/Flags.js"
 import { sendRequest } from "./sendRequest.js"
 
@@ -97,6 +97,7 @@ const refusal = (status: number, text: string): CliFailure => {
   try {
     const body = Schema.decodeUnknownSync(AdminErrorBody)(parseWithBigInts(text))
     if (body.error === "PreconditionFailed") return new Outdated({ kind: "failed", message: body.message })
+    if (body.error === consentRequired) return new ConsentNeeded({ kind: "failed", message: body.message, status })
     return status === 400 ? usage(body.message) : new CliFailure({ kind: "failed", message: body.message, status })
   } catch {
     return failed(`the admin API responded with HTTP status ${status}`)
@@ -215,7 +216,7 @@ export const update = <Name extends RouteName>(
     const read = async (response: IncomingMessage) => [await bytesOf(response), response.headers.etag] as const
     const reader = route.replace(/^\w+/, "GET") as ReaderOf<Name>
     const schema = yield* answerSchemaOf(reader)
-    const [bytes, ifMatch] = yield* request(target, reader, input as Input, read)
+    const [bytes, ifMatch] = yield* request(target, reader, { ...(input as Input), query: {} }, read)
     const change: object = { ...input, body: bodyOf(yield* decoded(bytes, schema)), ifMatch }
     return yield* call(target, route, change as CallInput<Name>)
   }).pipe(Effect.retry({ schedule: updateRetries, while: (failure) => failure instanceof Outdated }))

@@ -10,7 +10,7 @@ import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import { incompleteBackup, printWarnings } from "./backupProblems.js"
+import { incompleteBackup } from "./backupProblems.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 import { endings, setEnding } from "../processes/runProcess.js"
 import type { NodeArchive } from "./backupArchives.js"
@@ -27,9 +27,9 @@ const intervalMsMax = 24 * 86_400_000
 
 export const isS3Url = (target: string): boolean => /^(s3|az):\/\//.test(target)
 
-const asFailure = Effect.mapError(({ message }: { readonly message: string }) => failed(message))
+export const asFailure = Effect.mapError(({ message }: { readonly message: string }) => failed(message))
 
-const openFolder = (settings: Settings, url: string) =>
+export const openFolder = (settings: Settings, url: string) =>
   Effect.flatMap(
     Effect.promise(() => import("@effectmq/server/backup/S3Backups")),
     ({ open }) => Effect.mapError(open(settings, url), ({ message }) => usage(message))
@@ -64,8 +64,7 @@ export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs,
         usage(`the URL must name only the folder, ${folder}, because each backup is named after its time`)
       )
     const once = Effect.gen(function* () {
-      const { manifest, name, problems, warnings } = yield* backups.upload((yield* archives).map(({ content }) => content))
-      printWarnings(warnings)
+      const { manifest, name, problems } = yield* backups.upload((yield* archives).map(({ content }) => content))
       const pruned = keep === undefined ? Effect.succeed([]) : backups.prune(keep, name)
       if (problems.length > 0) {
         // It replaces only older backups that also lack data, and does not end a schedule.

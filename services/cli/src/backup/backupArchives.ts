@@ -8,9 +8,10 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { type AdminTarget, type CallInput, callAs, receive } from "../adminClient/AdminClient.js"
 import { type CliFailure, failed } from "../CliFailure.js"
+import { nodesToBackUp } from "./clusterNodes.js"
 
 export interface NodeArchive {
-  /** Absent if the command has named no nodes. */
+  /** Absent if the command has named no nodes, and the backup needs only one. */
   readonly nodeId?: number
   /** The node is asked when the stream is run. The streams of one backup must run concurrently. */
   readonly content: Stream.Stream<Uint8Array, CliFailure>
@@ -27,13 +28,14 @@ const download = (target: AdminTarget, query: NonNullable<CallInput<"GET /backup
     )
   )
 
-/** Without `urls`, the backup contains only the node of `target`. Otherwise the last node coordinates the capture and supplies the metadata. */
+/** Without `namedUrls`, the backup contains the nodes that it needs. The last node coordinates the capture and supplies the metadata. */
 export const backupArchives = (
   target: AdminTarget,
-  urls: ReadonlyArray<string>,
+  namedUrls: ReadonlyArray<string>,
   bytesPerSecond: number
 ): Effect.Effect<ReadonlyArray<NodeArchive>, CliFailure> =>
   Effect.gen(function* () {
+    const urls = namedUrls.length > 0 ? namedUrls : yield* nodesToBackUp(target)
     if (urls.length === 0) return [{ content: download(target, { bytesPerSecond }) }]
     const nodes = yield* Effect.forEach(urls, (url) => {
       const node = { ...target, admin: Option.some(url) }

@@ -7,7 +7,7 @@ import { BackupContents, backupNames, nodeBackupFolder } from "@effectmq/schemas
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { incompleteBackup, printWarnings, problemsIn } from "./backupProblems.js"
+import { incompleteBackup, problemsIn } from "./backupProblems.js"
 import { CliFailure, failed } from "../CliFailure.js"
 import { done } from "../output/Output.js"
 import { unpack } from "./unpackArchive.js"
@@ -53,8 +53,7 @@ const writeArchives = (directory: string, archives: ReadonlyArray<NodeArchive>) 
     const total = (field: "files" | "bytes") => parts.reduce((sum, part) => sum + part[field], 0)
     return {
       size: { files: total("files"), bytes: total("bytes") },
-      problems: parts.flatMap(({ problems }) => problems),
-      warnings: (yield* contentsOf(lastFolder)).warnings
+      problems: [...parts.flatMap(({ problems }) => problems), ...((yield* contentsOf(lastFolder)).warnings ?? [])]
     }
   })
 
@@ -69,7 +68,7 @@ export const backUpToDirectory = (directory: string, archives: ReadonlyArray<Nod
     const unfinished = `${target}.unfinished`
     const remove = Effect.ignore(files.remove(unfinished, { recursive: true, force: true }))
     yield* remove
-    const { problems, size, warnings } = yield* makeFolderDurably(dirname(target)).pipe(
+    const { problems, size } = yield* makeFolderDurably(dirname(target)).pipe(
       Effect.andThen(writeArchives(unfinished, archives)),
       Effect.tap(
         Effect.flatMap(files.readDirectory(unfinished, { recursive: true }), (paths) => syncFoldersOf(unfinished, paths))
@@ -78,7 +77,6 @@ export const backUpToDirectory = (directory: string, archives: ReadonlyArray<Nod
       Effect.tap(renameDurably(unfinished, target)),
       Effect.mapError((error) => (error instanceof CliFailure ? error : failed(`${target} cannot be written: ${error.message}`)))
     )
-    printWarnings(warnings)
     if (problems.length > 0) return yield* failed(incompleteBackup(target, problems))
     const nodeIds = archives.flatMap(({ nodeId }) => nodeId ?? [])
     const subject = nodeIds.length === 0 ? "the node" : `node ${nodeIds.join(", ")}`

@@ -88,13 +88,13 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "connector show": ["notify"],
   "connector apply": ["connectors.yaml"],
   "connector pause": ["notify"],
-  "connector resume": ["notify"],
+  "connector resume": ["notify", "--restored"],
   "connector delete": ["notify"],
   "mirror create": ["old kafka://kafka.example.com:9092 --topic 'orders*' --topic payments"],
   "mirror status": ["old"],
   "mirror promote": ["old"],
   "mirror failover": ["old"],
-  "mirror resume": ["old orders"],
+  "mirror resume": ["old orders", "old"],
   "mirror delete": ["old"],
 
   "tenant create": ["shop --connections-max 100 --bytes-per-second-max 10MiB"],
@@ -170,7 +170,8 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   backup: [
     "/backups/monday --megabytes-per-second 20MiB",
     "/backups/monday --node mq-1:9644 --node mq-2:9644 --node mq-3:9644",
-    "s3://backups/mq --every 6h --keep 28"
+    "s3://backups/mq --every 6h --keep 28",
+    "verify /backups/monday"
   ],
   restore: ["/backups/monday --data-dir /var/lib/effectmq"],
   "storage open": [""],

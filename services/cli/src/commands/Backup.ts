@@ -10,10 +10,11 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { nodeOptions } from "../adminClient/AdminClient.js"
-import { listProblems, printWarnings } from "../backup/backupProblems.js"
+import { listProblems, pausedJobsText } from "../backup/backupProblems.js"
 import { failed, usage } from "../CliFailure.js"
 import { backupArchives } from "../backup/backupArchives.js"
 import { backUpToDirectory } from "../backup/directoryBackup.js"
+import { verify } from "../backup/verify.js"
 import * as Flags from "../options/Flags.js"
 import { date, done } from "../output/Output.js"
 import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../backup/S3Backup.js"
@@ -28,7 +29,10 @@ const speed = quantityOption(
   "how much each node sends per second (a number is MB), to protect client traffic; default: 50MB"
 ).pipe(Flag.withDefault(50_000_000))
 
-const nodes = Flags.repeatedText("node", "admin API URL of a node to back up; name a voter last; default: the node of --admin")
+const nodes = Flags.repeatedText(
+  "node",
+  "admin API URL of a node to back up; name a voter last; default: the nodes that have the data"
+)
 
 const s3Options = {
   keep: Flags.optionalInteger("keep", "S3: keep this many backups and delete older ones; default: keep all"),
@@ -42,7 +46,13 @@ export const backup = Command.make(
   "backup",
   {
     directory: directory.pipe(
-      Argument.withDescription("target directory, which must not exist, or s3://BUCKET/FOLDER, or az://CONTAINER/FOLDER")
+      Argument.withDescription(
+        "target directory, which must not exist, or s3://BUCKET/FOLDER, or az://CONTAINER/FOLDER; or the word verify"
+      )
+    ),
+    verified: Argument.String("backup").pipe(
+      Argument.withDescription("after the word verify: the backup whose files and checksums are checked, without a broker"),
+      Argument.optional
     ),
     speed,
     nodes,
@@ -52,6 +62,15 @@ export const backup = Command.make(
   (options) =>
     Effect.gen(function* () {
       const [keep, everyMs] = [Option.getOrUndefined(options.keep), Option.getOrUndefined(options.every)]
+      if (options.directory === "verify") {
+        if (Option.isNone(options.verified)) return yield* usage("name the backup to verify: effectmq backup verify DIRECTORY")
+        if ((keep ?? everyMs ?? options.nodes[0]) !== undefined || options.list)
+          return yield* usage("--keep, --every, --list and --node do not apply to backup verify")
+        const { settings } = yield* loadSettings({ ...options, dataDir: Option.none(), port: Option.none() })
+        return yield* verify(settings, options.verified.value, options.json)
+      }
+      if (Option.isSome(options.verified))
+        return yield* usage(`unexpected argument ${options.verified.value}: a backup has one target`)
       const archives = backupArchives(options, options.nodes, options.speed)
       if (isS3Url(options.directory)) {
         const { settings } = yield* loadSettings({ ...options, dataDir: Option.none(), port: Option.none() })
@@ -63,7 +82,7 @@ export const backup = Command.make(
         return yield* Effect.fail(usage("--keep, --every, --list, --config and --set need a target s3://BUCKET/FOLDER"))
       yield* backUpToDirectory(options.directory, yield* archives, options.json)
     })
-).pipe(Command.withDescription("back up a running node or cluster: messages, sessions, users, topics, settings"))
+).pipe(Command.withDescription("back up a running node or cluster with all its data, or verify a backup"))
 
 export const restore = Command.make(
   "restore",
@@ -94,7 +113,6 @@ export const restore = Command.make(
       if (restored === undefined) return yield* done(false, "The data directory was restored from this backup before.")
       if (restored.problems.length > 0)
         process.stderr.write(`Warning: this backup was incomplete when it was taken:${listProblems(restored.problems)}\n`)
-      printWarnings(restored.warnings)
       const oldSettings = isS3 ? "" : `; the old ones are in ${join(source, backupNames.settings)}`
       const { dataDir, madeAtMs, memberIds, processes, topics, users } = restored
       yield* done(
@@ -102,7 +120,8 @@ export const restore = Command.make(
         `Restored ${dataDir} from the backup of ${date(madeAtMs)}, topics: ${topics}, users: ${users}. ` +
           (memberIds.length === 1
             ? `Start it with effectmq start --data-dir ${dataDir}${processes > 1 ? ` --processes ${processes}` : ""} and your own settings${oldSettings}.`
-            : `This starts a new cluster of the nodes ${memberIds.join(", ")}: restore this backup${hasAllNodes ? "" : "'s metadata"} on each before its first start.`)
+            : `This starts a new cluster of the nodes ${memberIds.join(", ")}: restore this backup${hasAllNodes ? "" : "'s metadata"} on each before its first start.`) +
+          pausedJobsText(restored.pausedJobs)
       )
     })
 ).pipe(Command.withDescription("restore a backup into an empty data directory"))

@@ -5,6 +5,7 @@ import { yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { perform } from "../adminClient/perform.js"
 import { balance, drain, groupsOf, groupsText, replicate } from "./ShardGroups.js"
+import { pausedJobsText } from "../backup/backupProblems.js"
 import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
 import { compatibility } from "./Compatibility.js"
 import { recover } from "./Recover.js"
@@ -206,7 +207,8 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
       `${topics} topics and ${users} users, as of event ${version}, are restored into ${dataDir}, ` +
         (memberIds.length === 1
           ? `for a cluster of node ${memberIds[0]} alone.`
-          : `for a cluster of the nodes ${memberIds.join(", ")}: each of them needs the same restore before its first start.`)
+          : `for a cluster of the nodes ${memberIds.join(", ")}: each of them needs the same restore before its first start.`) +
+        pausedJobsText(restored.pausedJobs)
     )
   })
 ).pipe(Command.withDescription("restore exported metadata into an empty data directory"))

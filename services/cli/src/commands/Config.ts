@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call, json, nodeOptions } from "../adminClient/AdminClient.js"
 import { usage } from "../CliFailure.js"
+import { withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { done, json as printJson, line, record, table } from "../output/Output.js"
 import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
@@ -76,18 +77,22 @@ const show = Command.make(
 
 const value = Flags.argument("value", "the new value; sizes and durations may have a unit, and lists and objects are JSON")
 
-const set = Command.make("set", { key, value, ...nodeOptions }, (options) =>
+const set = Command.make("set", { key, value, yes, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const definition = keyNamed(options.key)
     const wished = definition === undefined ? options.value : valueOfText(definition, options.value)
-    const entry = yield* call(options, "PUT /config/:key", { params: { key: options.key }, body: { value: wished } })
+    const entry = yield* withConsent(options, (query) =>
+      call(options, "PUT /config/:key", { params: { key: options.key }, query, body: { value: wished } })
+    )
     yield* done(options.json, `${entry.key} is ${valueToString(entry.value)} in the whole cluster.`, withEnvironment(entry))
   })
 ).pipe(Command.withDescription("change a dynamic key on all nodes, persistently"))
 
-const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
+const unset = Command.make("unset", { key, yes, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const entry = yield* call(options, "DELETE /config/:key", { params: { key: options.key } })
+    const entry = yield* withConsent(options, (query) =>
+      call(options, "DELETE /config/:key", { params: { key: options.key }, query })
+    )
     const now = entry === null ? "" : ` On the node that was asked it is ${valueToString(entry.value)} (${entry.source}).`
     yield* done(options.json, `${options.key} is no longer set in the cluster.${now}`, entry && withEnvironment(entry))
   })

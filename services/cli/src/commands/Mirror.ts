@@ -5,12 +5,12 @@ import process from "node:process"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { type MirroredTopicView, type MirrorView, showsLoss } from "@effectmq/schemas/admin/Mirrors"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../adminClient/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import { confirmLoss, requireConsent, yes } from "../options/confirmation.js"
+import { confirmLoss, requireConsent, withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { kafkaLoginOf, kafkaLoginOptions } from "../jobs/kafkaLoginOptions.js"
 import { perform } from "../adminClient/perform.js"
@@ -206,18 +206,23 @@ const failover = Command.make("failover", { name, yes, ...adminOptions }, (optio
 
 const resume = Command.make(
   "resume",
-  { name, topic: Flags.argument("topic", "name of the stopped topic"), yes, ...adminOptions },
-  ({ topic, ...options }) =>
+  {
+    name,
+    topic: Argument.optional(
+      Flags.argument("topic", "name of the stopped topic; default: resume a mirror that a restore has paused")
+    ),
+    yes,
+    ...adminOptions
+  },
+  ({ topic: given, ...options }) =>
     Effect.gen(function* () {
-      yield* confirmLoss(options, "If the source was restored or truncated, the copy will have records of two histories.")
+      const topic = Option.getOrUndefined(given)
+      if (topic !== undefined)
+        yield* confirmLoss(options, "If the source was restored or truncated, the copy will have records of two histories.")
       const view = yield* call(options, "POST /mirrors/:name/resume", { params: { name: options.name }, body: { topic } })
-      yield* done(options.json, `Mirror ${view.name} copies ${topic} again.`, view)
+      yield* done(options.json, `Mirror ${view.name} copies ${topic ?? "its topics"} again.`, view)
     })
-).pipe(Command.withDescription("continue to copy a topic whose history the mirror could not check"))
-
-/** A source that is out of reach is no such sign, because it is often shut down before its mirror is deleted. */
-const showsLoss = ({ differences = [], topics }: MirrorView): boolean =>
-  differences.some(({ opensRights }) => opensRights === true) || topics.some(({ lag }) => lag > 0)
+).pipe(Command.withDescription("continue after a restore, or with a topic whose history the mirror could not check"))
 
 /** Says why a lag of 0 does not prove that everything was copied. */
 const doubtOf = ({ problems, topics }: MirrorView): string | undefined => {
@@ -237,11 +242,9 @@ const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) 
     const doubt = loss.length > 0 ? doubtOf(view) : undefined
     if (doubt !== undefined) process.stderr.write(`Warning: ${printable(doubt)}\n`)
     if (loss.length > 0) yield* (showsLoss(view) ? requireConsent : confirmLoss)(options, loss.join("\n"))
-    yield* perform(
-      options,
-      "DELETE /mirrors/:name",
-      { params: { name: options.name } },
-      [`The mirror ${options.name} is deleted. Its topics remain.`, ...loss].join("\n")
+    const sentence = [`The mirror ${options.name} is deleted. Its topics remain.`, ...loss].join("\n")
+    yield* withConsent({ yes: options.yes || showsLoss(view) }, (query) =>
+      perform(options, "DELETE /mirrors/:name", { params: { name: options.name }, query }, sentence)
     )
   })
 ).pipe(Command.withDescription("delete a mirror; its topics stay, and become writable"))

@@ -1,17 +1,17 @@
 /**
  * `effectmq cluster remove`, and the same steps within `replace`. The broker moves the data of a running node first.
  */
-import { losesData, type RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
+import { losesData, lossText, type RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import { type AdminTarget, call, nodeOptions } from "../adminClient/AdminClient.js"
-import { confirmSideEffect, yes } from "../options/confirmation.js"
+import { confirmLoss, requireConsent, withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { done, line } from "../output/Output.js"
-import { dryRun, follow, lossText } from "./ShardGroups.js"
+import { dryRun, follow } from "./ShardGroups.js"
 
 type Target = AdminTarget & { readonly json: boolean; readonly yes: boolean; readonly force?: boolean }
 
@@ -42,10 +42,9 @@ export const confirmRemoval = (target: Target, nodeId: number) =>
     // The node that is removed may have been the leader. Its removal waits for the election, so the report must wait too.
     const said = Effect.retry(sayLoss(target, nodeId), { schedule: whileElecting, while: ({ status }) => status === 503 })
     const loss = Option.getOrUndefined(yield* Effect.option(said))
-    if (loss === undefined)
-      yield* confirmSideEffect(target, `The broker cannot say which data only node ${nodeId} has. That data may be lost.`)
-    else if (losesData(loss) && loss.movesFirst !== true)
-      yield* confirmSideEffect(
+    // Without a report, the removal itself asks for consent.
+    if (loss !== undefined && losesData(loss) && loss.movesFirst !== true)
+      yield* (target.force === true ? confirmLoss : requireConsent)(
         target,
         target.json ? `Node ${nodeId}: ${lossText(loss)}` : `Removing node ${nodeId} gives up the data that only it has.`
       )
@@ -55,15 +54,16 @@ export const confirmRemoval = (target: Target, nodeId: number) =>
 
 /** Loses no data unless the user was told, even if the node has failed since. */
 export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
-  const isLossExpected = loss === undefined || (losesData(loss) && loss.movesFirst !== true)
-  const query = { loss: target.force === true ? "accept" : isLossExpected ? undefined : "refuse" } as const
-  const removed = Effect.retry(
-    call(target, "DELETE /cluster/nodes/:nodeId", { params: { nodeId }, query, answerMsMax: removalMsMax }),
-    {
-      while: ({ message }) => message.includes(repeatRemovalAdvice)
-    }
-  )
-  if (isLossExpected || !losesData(loss)) return removed
+  const isLossAccepted = loss !== undefined && losesData(loss) && loss.movesFirst !== true
+  const send = (consent: { readonly loss?: "accept" | "refuse" }) =>
+    Effect.retry(
+      call(target, "DELETE /cluster/nodes/:nodeId", { params: { nodeId }, query: consent, answerMsMax: removalMsMax }),
+      { while: ({ message }) => message.includes(repeatRemovalAdvice) }
+    )
+  if (target.force === true) return send({ loss: "accept" })
+  if (loss === undefined || isLossAccepted) return withConsent({ yes: target.yes || isLossAccepted }, send)
+  const removed = send({ loss: "refuse" })
+  if (!losesData(loss)) return removed
   const progress = follow(target, ({ replicas }) => replicas.every((id) => id === nodeId))
   return Effect.raceFirst(removed, Effect.andThen(Effect.ignore(progress), Effect.never))
 }

@@ -9,8 +9,9 @@ import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { adminOptions, callAs, unchecked } from "../adminClient/AdminClient.js"
+import { adminOptions, call, callAs, unchecked } from "../adminClient/AdminClient.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
+import { withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { perform } from "../adminClient/perform.js"
 import { type Cell, date, done } from "../output/Output.js"
@@ -123,6 +124,39 @@ const apply = (noun: "rule" | "connector") =>
       })
   ).pipe(Command.withDescription(`create or replace the ${noun}s that files define`))
 
+const resumeConnectors = Command.make(
+  "resume",
+  {
+    name: Argument.optional(name),
+    restored: Flags.flag("restored", "instead of a name: all connectors of the tenant that a restore has paused"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const resume = (name: string) => call(options, "POST /connectors/:name/resume", { params: { name } })
+      if (options.restored === Option.isSome(options.name)) return yield* usage("give either a connector's name or --restored")
+      if (Option.isSome(options.name))
+        return yield* Effect.andThen(
+          resume(options.name.value),
+          done(options.json, `The connector ${options.name.value} is resumed.`)
+        )
+      const names = (yield* call(options, "GET /connectors")).flatMap((one) => (one.isPausedByRestore === true ? [one.name] : []))
+      yield* Effect.forEach(names, resume)
+      yield* done(options.json, `Resumed ${names.join(", ") || "nothing"}.`, names)
+    })
+).pipe(Command.withDescription("resume a connector"))
+
+const deleteConnector = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
+  withConsent(options, (query) =>
+    perform(
+      options,
+      "DELETE /connectors/:name",
+      { params: { name: options.name }, query },
+      `The connector ${options.name} is deleted.`
+    )
+  )
+).pipe(Command.withDescription("delete a connector"))
+
 /** `apply`, `pause`, `resume` and `delete`. */
 export const controls = (noun: "rule" | "connector") => {
   const control = (verb: "pause" | "resume" | "delete") =>
@@ -130,5 +164,7 @@ export const controls = (noun: "rule" | "connector") => {
       const route = verb === "delete" ? (`DELETE /${noun}s/:name` as const) : (`POST /${noun}s/:name/${verb}` as const)
       return perform(options, route, { params: { name: options.name } }, `The ${noun} ${options.name} is ${verb}d.`)
     }).pipe(Command.withDescription(`${verb} a ${noun}`))
-  return [apply(noun), control("pause"), control("resume"), control("delete")] as const
+  return noun === "rule"
+    ? ([apply(noun), control("pause"), control("resume"), control("delete")] as const)
+    : ([apply(noun), control("pause"), resumeConnectors, deleteConnector] as const)
 }

@@ -1,10 +1,12 @@
 /**
- * The question before a command loses data. Without a terminal nothing is asked, so scripts run as they are.
+ * The question before a command loses data. A script is not asked about a loss that the command's name states, and needs `--yes` for any other.
  */
 import process from "node:process"
 import { createInterface } from "node:readline"
+import { consentAdvice } from "@effectmq/schemas/admin/AdminError"
+import type { Consent } from "@effectmq/schemas/admin/Queries"
 import * as Effect from "effect/Effect"
-import { type CliFailure, failed } from "../CliFailure.js"
+import { type CliFailure, ConsentNeeded, failed } from "../CliFailure.js"
 import * as Flags from "./Flags.js"
 
 export const yes = Flags.flag("yes", "do not ask for confirmation", "y")
@@ -27,14 +29,6 @@ type Loss = string | Effect.Effect<string | undefined, CliFailure>
 
 const isInteractive = (): boolean => process.stdin.isTTY === true && process.stderr.isTTY === true
 
-/** As `confirmLoss`, for a command whose name does not say that it loses data. A script is not asked, but gets the sentence as a warning. */
-export const confirmSideEffect = (options: { readonly yes: boolean }, loss: Loss): Effect.Effect<void, CliFailure> =>
-  Effect.gen(function* () {
-    if (options.yes || isInteractive()) return yield* confirmLoss(options, loss)
-    const sentence = typeof loss === "string" ? loss : yield* loss
-    if (sentence !== undefined) process.stderr.write(`Warning: ${sentence}\n`)
-  })
-
 /** `loss` is a sentence that says what the command loses, or undefined if it loses nothing. It is computed only if there is a user to ask. */
 export const confirmLoss = (options: { readonly yes: boolean }, loss: Loss): Effect.Effect<void, CliFailure> =>
   Effect.gen(function* () {
@@ -48,3 +42,14 @@ export const confirmLoss = (options: { readonly yes: boolean }, loss: Loss): Eff
 /** As `confirmLoss`, for a loss that a script cannot have expected. The script fails unless it has given `--yes`. */
 export const requireConsent = (options: { readonly yes: boolean }, loss: string): Effect.Effect<void, CliFailure> =>
   options.yes || isInteractive() ? confirmLoss(options, loss) : failed(`nothing was changed, because this needs --yes.\n${loss}`)
+
+/** Sends a request. If the broker wants consent to a loss, gets that as `requireConsent` does, and sends the request again with it. */
+export const withConsent = <A>(
+  options: { readonly yes: boolean },
+  send: (consent: Consent) => Effect.Effect<A, CliFailure>
+): Effect.Effect<A, CliFailure> =>
+  Effect.catch(send({}), (failure) =>
+    failure instanceof ConsentNeeded
+      ? Effect.andThen(requireConsent(options, failure.message.replace(consentAdvice, "")), send({ loss: "accept" }))
+      : Effect.fail(failure)
+  )

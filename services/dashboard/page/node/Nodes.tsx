@@ -1,7 +1,6 @@
 /**
  * The nodes of the cluster: who leads, who is silent, who is behind; and who is to lead, or to go.
  */
-import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
@@ -25,28 +24,18 @@ const stateOf = ({ fenced, report }: ClusterNode): string => {
 
 interface RemoveNodeProps {
   readonly node: ClusterNode
-  readonly groups: ReadonlyArray<GroupStatus>
   readonly done: () => void
 }
 
-/** The broker gives data up only if the question has warned of that. */
-const RemoveNode = ({ node: { fenced, nodeId }, groups, done }: RemoveNodeProps) => {
-  const needing = groups.filter(({ replicas }) => replicas.includes(nodeId) && replicas.length === 1)
-  const losesData = fenced && needing.length > 0
-  const warning = losesData
-    ? ` It is down and has the only copy of the shard groups ${needing.map(({ groupId }) => groupId).join(", ")}, whose data would be lost.`
-    : fenced
-      ? ""
-      : " Its data is moved to other nodes first."
-  return (
-    <Act
-      label="Remove"
-      question={`Remove node ${nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${warning}`}
-      act={() => call(["cluster", "nodes", String(nodeId)], { method: "DELETE", query: losesData ? {} : { loss: "refuse" } })}
-      done={done}
-    />
-  )
-}
+/** If data would be lost, the broker refuses, and a second question names that data. */
+const RemoveNode = ({ node: { fenced, nodeId }, done }: RemoveNodeProps) => (
+  <Act
+    label="Remove"
+    question={`Remove node ${nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${fenced ? "" : " Its data is moved to other nodes first."}`}
+    act={(query) => call(["cluster", "nodes", String(nodeId)], { method: "DELETE", query: { loss: "refuse", ...query } })}
+    done={done}
+  />
+)
 
 export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined; readonly acts?: () => void }) => (
   <Table<ClusterNode>
@@ -77,7 +66,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                     done={acts}
                   />
                 )}
-                <RemoveNode node={node} groups={of.groups ?? []} done={acts} />
+                <RemoveNode node={node} done={acts} />
               </div>
             ))
           ])

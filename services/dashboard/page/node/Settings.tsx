@@ -36,7 +36,7 @@ const Edit = ({ entry, done }: { readonly entry: ConfigEntry; readonly done: () 
             <Doc text={entry.doc} />
           </p>
         ),
-        act: () => call(["config", entry.key], { method: "PUT", body: { value } }),
+        act: (query) => call(["config", entry.key], { method: "PUT", query, body: { value } }),
         done
       })
     }}
@@ -111,7 +111,7 @@ const SettingsTable = ({
                 <Act
                   label="Unset"
                   question={`Unset ${each.key}? Each node returns to its startup value, here ${shown(each.hidden.value) || "none"}.`}
-                  act={() => call(["config", each.key], { method: "DELETE" })}
+                  act={(query) => call(["config", each.key], { method: "DELETE", query })}
                   done={reload}
                 />
               )}

@@ -47,11 +47,7 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
               done={reload}
             />
           </Needs>{" "}
-          <Delete
-            path={[`${noun}s`, job.name]}
-            question={`Delete the ${noun} ${job.name}${noun === "rule" ? "" : " and its unsent messages"}?`}
-            done={reload}
-          />
+          <Delete path={[`${noun}s`, job.name]} question={`Delete the ${noun} ${job.name}?`} done={reload} />
         </>
       )
     }

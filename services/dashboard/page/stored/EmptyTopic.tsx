@@ -1,9 +1,12 @@
 /**
  * The button that deletes all records of a topic and keeps the topic. It deletes exactly the records that its question has counted.
  */
+import type { Consent } from "@effectmq/schemas/admin/Queries"
+import { recordCountOf } from "@effectmq/schemas/admin/topicLoss"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { ask } from "../ask.js"
+import { useMayChange } from "../rights.js"
 import { count, short } from "../text.js"
 
 interface EmptyTopicProps {
@@ -12,21 +15,30 @@ interface EmptyTopicProps {
   readonly done: () => void
 }
 
+const filledOf = (partitions: ReadonlyArray<TopicPartition>) =>
+  partitions.filter(({ endOffset, startOffset }) => endOffset > startOffset)
+
 export const EmptyTopic = ({ done, name, partitions }: EmptyTopicProps) => {
-  const filled = partitions.filter(({ endOffset, startOffset }) => endOffset > startOffset)
-  if (filled.length === 0) return null
-  const records = filled.reduce((sum, { endOffset, startOffset }) => sum + endOffset - startOffset, 0)
-  const trimAll = async () => {
-    for (const { endOffset, partition } of filled)
-      await call(["partitions", name, "trim"], { method: "POST", body: { partition, beforeOffset: endOffset } })
+  const mayChange = useMayChange()
+  if (!mayChange || filledOf(partitions).length === 0) return null
+  const countAndAsk = async () => {
+    const counting = call<ReadonlyArray<TopicPartition>>(["topics", name, "partitions"], { query: { count: "records" } })
+    const filled = filledOf(await counting.catch(() => partitions))
+    const trimAll = async (query: Consent) => {
+      for (const { endOffset, partition } of filled)
+        await call(["partitions", name, "trim"], { method: "POST", query, body: { partition, beforeOffset: endOffset } })
+    }
+    await ask({
+      label: "Empty",
+      question: `Empty the topic ${short(name)}? This deletes ${recordCountOf(filled).text} in ${count(filled.length, "partition")}, including those that consumers have not read.`,
+      details: <p class="quiet">The topic keeps its settings, and the records that arrive from now on.</p>,
+      act: trimAll,
+      done
+    })
   }
   return (
-    <Act
-      label="Empty"
-      question={`Empty the topic ${short(name)}? This deletes ${count(records, "record")} in ${count(filled.length, "partition")}, including those that consumers have not read.`}
-      details={<p class="quiet">The topic keeps its settings, and the records that arrive from now on.</p>}
-      act={trimAll}
-      done={done}
-    />
+    <button type="button" class="small" onClick={() => void countAndAsk()}>
+      Empty
+    </button>
   )
 }

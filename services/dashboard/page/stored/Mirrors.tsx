@@ -67,7 +67,7 @@ const Differences = ({ mirror: { differences = [], isCompared } }: Pick<MirrorPr
 
 /** Only the answer to a promotion has its warnings, so they are passed to `warn`. */
 const Actions = ({
-  mirror: { differences = [], name, state },
+  mirror: { differences = [], isPausedByRestore, name, state },
   done,
   warn
 }: MirrorProps & { readonly warn: (warnings: ReadonlyArray<string>) => void }) => {
@@ -81,6 +81,14 @@ const Actions = ({
   const effect = state === "copying" ? ` Its topics become writable with the records that they have now.${risks.join("")}` : ""
   return (
     <div class="acts">
+      {isPausedByRestore === true ? (
+        <Act
+          label="Resume"
+          question={`Resume the mirror ${name}? It follows its source again, including the source's deletions.`}
+          act={() => call(["mirrors", name, "resume"], { method: "POST", body: {} })}
+          done={done}
+        />
+      ) : null}
       {state === "copying" ? (
         <>
           <Act

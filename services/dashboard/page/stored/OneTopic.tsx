@@ -27,8 +27,10 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
     label="Change"
     send={(field) => {
       const [days, size] = [field("days"), field("bytes")]
+      const retentionMs = days === "" ? null : Math.round(Number(days) * dayMs)
       const body = {
-        retentionMs: days === "" ? null : Math.round(Number(days) * dayMs),
+        // A retention that is sent becomes the topic's own, and no longer follows the default.
+        ...(retentionMs !== (topic.retentionMs ?? null) && { retentionMs }),
         retentionBytes: size === "" ? null : Number(size),
         cleanup: field("cleanup") as Topic["cleanup"],
         partitions: Number(field("partitions"))
@@ -38,7 +40,7 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
       return askIfNeeded({
         label: "Change",
         question: effects.length === 0 ? undefined : `Change the topic? ${effects.join(" ")}`,
-        act: () => call(["topics", topic.name], { method: "PATCH", body }),
+        act: (query) => call(["topics", topic.name], { method: "PATCH", query, body }),
         done: reload
       })
     }}

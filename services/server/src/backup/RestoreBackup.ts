@@ -109,8 +109,6 @@ export interface RestoredBackup extends RestoredMetadata {
   readonly processes: number
   /** What was damaged or missing when the backup was made. */
   readonly problems: ReadonlyArray<string>
-  /** See `BackupContents`. */
-  readonly warnings?: ReadonlyArray<string> | undefined
 }
 
 /** A backup of several nodes has a folder for each of them. Any other directory is returned unchanged. */
@@ -163,5 +161,5 @@ export const restoreBackup = (
     yield* syncDataDir
     yield* Effect.mapError(files.remove(begun), told(begun))
     yield* syncDataDir
-    return { ...restored, madeAtMs: contents.madeAtMs, processes, problems, warnings: contents.warnings }
+    return { ...restored, madeAtMs: contents.madeAtMs, processes, problems: [...problems, ...(contents.warnings ?? [])] }
   }).pipe(Effect.scoped)

@@ -99,7 +99,6 @@ export class S3Backups {
       readonly name: string
       readonly manifest: Manifest
       readonly problems: ReadonlyArray<string>
-      readonly warnings: ReadonlyArray<string>
     },
     S3BackupError | E
   > {
@@ -137,6 +136,9 @@ export class S3Backups {
         metadata = newest
         clusterId = clusterOfNode
       }
+      const gaps = uploads.at(-1)?.warnings ?? []
+      problems.push(...gaps)
+      lacksData ||= gaps.length > 0
       yield* put(metadataKey(name), metadata)
       const manifest = {
         format: manifestFormat,
@@ -146,7 +148,7 @@ export class S3Backups {
         lacksData
       }
       yield* put(manifestKey(name), Buffer.from(JSON.stringify(manifest, undefined, 2)))
-      return { name, manifest, problems, warnings: uploads.at(-1)?.warnings ?? [] }
+      return { name, manifest, problems }
     }).pipe(Effect.onError(() => Effect.ignore(this.remove(written))))
   }
 

@@ -2,6 +2,7 @@
  * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
  */
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
+import { checkConsent } from "@effectmq/admin/callers/checkConsent"
 import { handle } from "@effectmq/admin/http/handle"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import {
@@ -10,6 +11,7 @@ import {
   badRequest,
   body,
   done,
+  knownTenant,
   notFound,
   ofMetadata,
   ok,
@@ -21,9 +23,9 @@ import type { Resources } from "@effectmq/admin/Protocol"
 import { randomId } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { type MirrorView, showsLoss } from "@effectmq/schemas/admin/Mirrors"
 import { mirrorRoutes } from "@effectmq/schemas/admin/routes/mirrorRoutes"
-import { type ClusterMirror, clusterMirrors, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { type ClusterMirror, clusterMirrors, isMirrorPaused, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import type { RightsPorts } from "@effectmq/security/login/Rights"
@@ -74,6 +76,13 @@ const update = (
     return Effect.succeed({ steps: [step], result: undefined })
   }).pipe(Effect.mapError((error) => (error instanceof AdminError ? error : ofMetadata(error))))
 
+/** The view has the lag of this node's partitions. */
+const lossByDeletion = (view: MirrorView): string | undefined => {
+  if (!showsLoss(view)) return undefined
+  const reason = view.topics.some(({ lag }) => lag > 0) ? "lacks records of its source" : "allows clients that its source refuses"
+  return `The mirror ${view.name} ${reason}. Its topics become writable as they are now.`
+}
+
 export const mirrorResources = (
   load: Effect.Effect<MirrorEngine>,
   { authenticator }: RightsPorts,
@@ -114,6 +123,7 @@ export const mirrorResources = (
     const { acceptsOpenRights = false, timeoutSeconds = promoteSecondsDefault } = yield* request.body()
     const mirror = yield* named
     if (mirror.value.ending !== undefined) return yield* afterEnd(mirror, [])
+    if (isMirrorPaused(mirror.value)) return yield* conflict("the mirror is paused since the restore: resume it, or fail over")
     const promotion = (yield* load).promote(mirror, { timeoutMs: timeoutSeconds * 1000, acceptsOpenRights })
     const { differences, hasClosedDefault, warnings } = yield* Effect.mapError(promotion, (reason) =>
       conflict(`the mirror was not promoted: ${reason}`)
@@ -137,13 +147,24 @@ export const mirrorResources = (
   const resume = handle(mirrorRoutes, "POST /mirrors/:name/resume", function* (request) {
     const { topic } = yield* request.body()
     const mirror = yield* named
+    if (topic === undefined) {
+      yield* update(mirror, (current) =>
+        current?.value.isPausedByRestore === true
+          ? { ...current.value, isPausedByRestore: undefined }
+          : conflict(`no restore has paused the mirror ${mirror.name}: name the stopped topic`)
+      )
+      yield* audited(mirror.tenant, "mirror-resume", mirror.name)
+      return ok(yield* Effect.flatMap(named, viewOf))
+    }
     yield* Effect.mapError((yield* load).resume(mirror, topic), conflict)
     yield* audited(mirror.tenant, "mirror-resume", mirror.name, `topic ${topic}`)
     return ok(yield* viewOf(mirror))
   })
 
-  const remove = handle(mirrorRoutes, "DELETE /mirrors/:name", function* () {
-    const mirror = yield* named
+  const remove = handle(mirrorRoutes, "DELETE /mirrors/:name", function* (request) {
+    const query = yield* request.query()
+    const mirror = yield* found(yield* knownTenant(query.tenant), request.params.name)
+    yield* checkConsent(query, Effect.map(viewOf(mirror), lossByDeletion))
     yield* update(mirror, (current) =>
       current === undefined || current.value.isPromoted === true ? null : { ...current.value, ending: "delete" }
     )

@@ -6,7 +6,17 @@
  * One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
  * is written down.
  */
-import { type GroupTables, generalGroupsOf, groupOf, isImplicit, isOffline, ownerNodeOf, preferredOwnerOf } from "./Groups.js"
+import {
+  type GroupTables,
+  generalGroupsOf,
+  groupOf,
+  groupsOf,
+  isImplicit,
+  isOffline,
+  ownerNodeOf,
+  preferredOwnerOf,
+  runsSingleJobs
+} from "./Groups.js"
 import { nameKey, topicOf } from "../image/Image.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
@@ -147,3 +157,7 @@ export const spread = (
     return groupIds[Math.floor(turn / turns.length) % groupIds.length] ?? 0
   })
 }
+
+/** Whether the node runs the jobs that a cluster needs only once. */
+export const hasSingleJobs = (image: Image, nodeId: number): boolean =>
+  !sharesPartitions(image) || groupsOf(image).some(({ groupId, owner }) => owner === nodeId && runsSingleJobs(image, groupId))

@@ -41,6 +41,8 @@ export class Tally {
   /** The requests that wait for an answer. */
   readonly requests = new Set<{ readonly sinceMs: number }>()
   awaitedMirror: (() => string | undefined) | undefined
+  /** Why the job cannot work although none of its parts is retrying. */
+  obstacle: (() => string | undefined) | undefined
   private errors: ReadonlyArray<KeptError> = []
 
   /** NaN while a partition is not open. */
@@ -50,6 +52,8 @@ export class Tally {
 
   /** Why a part of the job has made no progress for too long. The text quotes no message. */
   stallCause(nowMs: number): string | undefined {
+    const obstacle = this.obstacle?.()
+    if (obstacle !== undefined) return obstacle
     const problem = [...this.problems.values()].find(({ sinceMs }) => nowMs - sinceMs >= failingMsMax)
     if (problem !== undefined) return (problem.restriction?.summary ?? problem.message).slice(0, messageLengthMax)
     return [...this.requests].some(({ sinceMs }) => nowMs - sinceMs >= unansweredMsMax) ? "the target does not answer" : undefined
@@ -82,7 +86,12 @@ export class Tally {
       lag,
       isLagPartial: Number.isNaN(this.lag) || undefined
     } as const
-    return { ...counts, problem: problem && shown(problem), waitsForMirror: this.awaitedMirror?.(), errors }
+    return {
+      ...counts,
+      problem: this.obstacle?.() ?? (problem && shown(problem)),
+      waitsForMirror: this.awaitedMirror?.(),
+      errors
+    }
   }
 }
 

@@ -46,6 +46,11 @@ export interface AzureObjectStoreOptions {
   readonly attemptsMax?: number | undefined
   /** The first pause between two attempts. Default 100 ms. */
   readonly retryMs?: number | undefined
+  /**
+   * Accepts an account with a hierarchical namespace (Data Lake Storage). Such an account lists keys in order only within one folder, so the
+   * caller must not depend on the order of any other listing.
+   */
+  readonly acceptsHierarchy?: boolean | undefined
 }
 
 const blockBytesMin = 8 * 1024 * 1024
@@ -56,9 +61,12 @@ const connectionsMax = 32
 const pageCountMax = 1000
 /** The most that Azure lists in one response. */
 const skippedCountMax = 5000
+const accountCheckMsMax = 3000
 const markerBytesMax = () => 256 * 1024
 
 const refused = (message: string) => new ObjectStoreError({ reason: "refused", message })
+const hierarchyRefused = () =>
+  refused("an account with a hierarchical namespace (Data Lake Storage) is supported only for Parquet connectors")
 const versionOf = ({ headers }: Answer): ObjectVersion => headers["etag"] ?? ""
 
 class AzureContainer implements ObjectStoreService {
@@ -67,7 +75,8 @@ class AzureContainer implements ObjectStoreService {
 
   constructor(
     private readonly client: AzureClient,
-    private readonly prefix: string
+    private readonly prefix: string,
+    private readonly acceptsHierarchy: boolean
   ) {}
 
   private send(key: string, request: Omit<StoreRequest, "key">): Effect.Effect<Answer, ObjectStoreError> {
@@ -159,10 +168,9 @@ class AzureContainer implements ObjectStoreService {
       ({ body }) => {
         const xml = body.toString()
         if (!xml.includes("</EnumerationResults>")) return Effect.fail(refused("the answer to a listing is not Azure's"))
-        // Such an account lists its folders as blobs, and in another order.
-        if (xml.includes("<ResourceType>"))
-          return Effect.fail(refused("an account with a hierarchical namespace is not supported"))
-        const objects: ReadonlyArray<ObjectInfo> = elements(xml, "Blob").map((blob) => ({
+        if (!this.acceptsHierarchy && xml.includes("<ResourceType>")) return Effect.fail(hierarchyRefused())
+        const files = elements(xml, "Blob").filter((blob) => element(blob, "ResourceType") !== "directory")
+        const objects: ReadonlyArray<ObjectInfo> = files.map((blob) => ({
           key: (element(blob, "Name") ?? "").slice(this.prefix.length),
           sizeBytes: Number(element(blob, "Content-Length")),
           modifiedMs: Date.parse(element(blob, "Last-Modified") ?? "")
@@ -183,9 +191,27 @@ class AzureContainer implements ObjectStoreService {
   }
 }
 
+/** The store must also open while Azure is unreachable. The first listing that has an entry then reveals the kind of the account. */
+const hasHierarchy = (client: AzureClient): Effect.Effect<boolean> =>
+  client
+    .request({ method: "GET", query: { restype: "account", comp: "properties" } })
+    .pipe(
+      Effect.interruptible,
+      Effect.timeout(accountCheckMsMax),
+      Effect.match({ onSuccess: ({ headers }) => headers["x-ms-is-hns-enabled"] === "true", onFailure: () => false })
+    )
+
 const make = (options: AzureObjectStoreOptions) =>
   Effect.gen(function* () {
-    const { attemptsMax = 6, container, credentials, endpoint, retryMs = 100, timeoutMs = 10_000 } = options
+    const {
+      acceptsHierarchy = false,
+      attemptsMax = 6,
+      container,
+      credentials,
+      endpoint,
+      retryMs = 100,
+      timeoutMs = 10_000
+    } = options
     const parts = options.prefix?.split("/").filter(Boolean) ?? []
     const problem = azureProblem(endpoint, credentials) ?? keyProblem([container, ...parts].join("/"))
     if (problem !== undefined) return yield* refused(problem)
@@ -202,7 +228,8 @@ const make = (options: AzureObjectStoreOptions) =>
       now,
       random: Math.random
     })
-    return new AzureContainer(client, parts.map((part) => `${part}/`).join(""))
+    if (!acceptsHierarchy && (yield* hasHierarchy(client))) return yield* hierarchyRefused()
+    return new AzureContainer(client, parts.map((part) => `${part}/`).join(""), acceptsHierarchy)
   })
 
 export const layer = (options: AzureObjectStoreOptions): Layer.Layer<ObjectStore, ObjectStoreError> =>
