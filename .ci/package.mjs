@@ -4,7 +4,7 @@
  * that for a script to be run where the package is installed, and warns of it.)
  *
  *     dist/effectmq.js   what npm links as `effectmq`
- *     dist/launcher.js   starts a broker with the sizes of its heap; it imports heapFlag.js and lifeline.js
+ *     dist/launcher.js   starts a broker with the sizes of its heap; it imports heapFlag.js, lifeline.js and machineBytes.js
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
@@ -67,7 +67,11 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   const libraryInputs = await bundleLibraries(target)
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
-  for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "launcher", name), join(target, name))
+  cpSync(new URL("../packages/runtime/dist/memory/machineBytes.js", import.meta.url), join(target, "machineBytes.js"))
+  for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) {
+    const code = readFileSync(join(made, "launcher", name), "utf8")
+    writeFileSync(join(target, name), code.replace("@effectmq/runtime/memory/machineBytes", "./machineBytes.js"))
+  }
   cpSync(join(root, "services", "cli", "bin", "requireNode.js"), join(target, "requireNode.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

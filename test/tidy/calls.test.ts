@@ -22,7 +22,7 @@ const callsOf = (among: ReadonlyArray<Source>, pattern: RegExp, instead: string)
 describe("calls", () => {
   it("node:fs only in storage, where network reads its certificates and the table of sockets, around simulated applications, and before the command line is loaded", () => {
     const allowed =
-      /^(packages\/storage\/|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/launcher\/(CodeCache|runScript)\.ts)$)/
+      /^(packages\/storage\/|packages\/runtime\/src\/memory\/machineBytes\.ts$|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/launcher\/(CodeCache|runScript)\.ts)$)/
     expect(importsOf(/^(node:)?fs(\/|$)/, allowed, "use the storage ports, or the platform's FileSystem in services")).toEqual([])
   })
 

@@ -5,22 +5,26 @@ import { createServer as createTlsServer } from "node:https"
 import { createRequire } from "node:module"
 import { type AddressInfo, connect, type Socket } from "node:net"
 import { connect as connectTls } from "node:tls"
+import { Budget, MemoryBudget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 import { fromWeb, HttpServerRequest } from "effect/http/HttpServerRequest"
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { body, headerBytesMax, publishBytesMax } from "../src/http/AdminRequest.js"
 import { bodyText } from "../src/http/bodyText.js"
-import { freeHttpBytes, HttpConnection, openRequestsMax, silentTurnMsMax } from "../src/http/HttpConnection.js"
+import { HttpConnection, openRequestsMax, silentTurnMsMax } from "../src/http/HttpConnection.js"
+import { httpMemoryOf } from "../src/http/HttpMemory.js"
+
+const budget = new Budget()
 
 const mebibyte = 1024 * 1024
 const heldBytesMax = 4 * mebibyte
+const freeHttpBytes = () => httpMemoryOf(budget).freeBytes
 const unsendable = Buffer.alloc(32 * mebibyte)
 
 /** `/long` gets more than a socket's buffers take, `/early` an immediate response, and `/never` none. Others get the length of their body. */
-const serve = async (limitBytes = 256 * mebibyte) => {
-  Object.assign(processMemory, { limitBytes, workingBytes: 4 * heldBytesMax })
+const serve = async () => {
+  budget.update({ limitBytes: 256 * mebibyte, workingBytes: 4 * heldBytesMax })
   const seen = { evictions: 0, requests: [] as Array<IncomingMessage>, sockets: [] as Array<Socket> }
   const handler = (source: IncomingMessage, response: ServerResponse) => {
     seen.requests.push(source)
@@ -32,14 +36,14 @@ const serve = async (limitBytes = 256 * mebibyte) => {
     }
   }
   const server = createServer({ maxHeaderSize: headerBytesMax }).on("connection", (socket) => seen.sockets.push(socket))
-  HttpConnection.serve(server, handler, () => seen.evictions++)
+  HttpConnection.serve(budget, server, handler, () => seen.evictions++)
   await once(server.listen(0, "127.0.0.1"), "listening")
   const { port } = server.address() as AddressInfo
   onTestFinished(async () => {
     vi.useRealTimers()
     server.close().closeAllConnections()
     await vi.waitFor(() => expect(freeHttpBytes()).toBe(heldBytesMax))
-    processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY
+    budget.update({ limitBytes: Number.POSITIVE_INFINITY, workingBytes: Number.POSITIVE_INFINITY })
   })
   const send = (text: string) => {
     const socket = connect(port, "127.0.0.1").on("error", () => {})
@@ -114,13 +118,6 @@ it("closes a connection whose pipelined requests exceed the limit", async () => 
   await expect.poll(() => seen.evictions).toBe(1)
 })
 
-it("leaves connections to Node if the budget is ample", async () => {
-  const { seen, send } = await serve(2048 * mebibyte)
-  send(get("/never").repeat(openRequestsMax + 2))
-  await expect.poll(() => seen.requests.length).toBe(openRequestsMax + 2)
-  expect(HttpConnection.of(seen.sockets[0])).toBeUndefined()
-})
-
 it("counts unfinished trailers, until their request ends", async () => {
   const { seen, send } = await serve()
   const client = send("POST /early HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n")
@@ -155,18 +152,20 @@ it.each([
   const read = () =>
     body(Schema.Unknown, { bytesMax: 64 * mebibyte, setting: "admin.importBytesMax" }).pipe(
       Effect.provideService(HttpServerRequest, fromWeb(new Request("http://a/", { method: "POST", body: text }))),
+      Effect.provideService(MemoryBudget, budget),
       Effect.match({ onSuccess: () => "read", onFailure: ({ message, status }) => `${status} ${message}` }),
       Effect.runPromise
     )
   expect(await read()).toMatch(/^413 .*: see node.memoryBytes$/)
-  processMemory.limitBytes = 2048 * mebibyte
+  budget.update({ workingBytes: 2048 * mebibyte })
   expect(await read()).toBe("read")
+  budget.update({ workingBytes: 4 * heldBytesMax })
 })
 
 it("refuses the newest long bodies while memory is short, and keeps those that wait", async () => {
   const { post, seen, send } = await serve()
-  processMemory.stage = memoryStage.reclaiming
-  onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+  budget.update({ stage: memoryStage.reclaiming })
+  onTestFinished(() => budget.update({ stage: memoryStage.normal }))
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
   const uploader = send(`${headOf(mebibyte)}x`)
   await vi.waitUntil(() => seen.requests[0]?.readableDidRead, { interval: 1 })
@@ -229,7 +228,7 @@ it("offers a connection with an unread response to the relief of memory, but non
   await vi.waitUntil(() => seen.sockets[1]?.writableLength > 0)
   send(headOf(100_000))
   await vi.waitUntil(() => seen.requests.length === 3)
-  const stalled = () => [...processMemory.consumers].flatMap((all) => [...all]).filter((one) => one.heldBytes() > 1000)
+  const stalled = () => [...budget.clients.consumers].flatMap((all) => [...all]).filter((one) => one.heldBytes() > 1000)
   // The first survey sees that bytes have moved.
   expect(stalled()).toEqual([])
   expect(stalled().map((one) => one.describe())).toEqual([`HTTP client at 127.0.0.1:${seen.sockets[1].remotePort}`])
@@ -242,7 +241,7 @@ it("offers a connection to the relief of memory although its headers still trick
   const client = send(`GET /${"x".repeat(100_000)}`)
   for (const bytes of [100_005, 100_006]) {
     await vi.waitUntil(() => seen.sockets[0]?.bytesRead === bytes)
-    const held = [...processMemory.consumers].flatMap((all) => [...all]).map((one) => one.heldBytes())
+    const held = [...budget.clients.consumers].flatMap((all) => [...all]).map((one) => one.heldBytes())
     expect(Math.max(...held)).toBeGreaterThan(100_000)
     client.write("x")
   }
@@ -251,13 +250,12 @@ it("offers a connection to the relief of memory although its headers still trick
 it("reads a long body only as fast as the intake is refilled", async () => {
   const { post, seen } = await serve()
   const refill = (intakeBytes: number) => {
-    processMemory.intakeBytes = intakeBytes
-    for (const listener of [...processMemory.refillListeners]) listener()
+    budget.intake.renew(intakeBytes)
   }
   onTestFinished(() => refill(Number.POSITIVE_INFINITY))
   refill(100_000)
   const answer = post("x".repeat(2 * mebibyte))
-  await expect.poll(() => processMemory.intakeBytes).toBeLessThan(0)
+  await expect.poll(() => budget.intake.freeBytes).toBeLessThan(0)
   expect(seen.requests[0].isPaused()).toBe(true)
   refill(Number.POSITIVE_INFINITY)
   expect(await answer).toBe(2 * mebibyte)
@@ -266,13 +264,12 @@ it("reads a long body only as fast as the intake is refilled", async () => {
 it("leaves a new connection with much input unread while clients are slowed, and serves short requests meanwhile", async () => {
   const { post, seen, send } = await serve()
   const refill = (intakeBytes: number) => {
-    processMemory.intakeBytes = intakeBytes
-    for (const listener of [...processMemory.refillListeners]) listener()
+    budget.intake.renew(intakeBytes)
   }
   const inputBytesOf = (socket: object) => (socket === seen.sockets[0] ? 50_000 : 100)
-  processMemory.sockets = { outputBytesMax: 0, limitsAlways: true, limitBuffers() {}, discardOutput() {}, inputBytesOf }
+  budget.clients.sockets = { outputBytesMax: 0, limitBuffers() {}, discardOutput() {}, inputBytesOf }
   onTestFinished(() => {
-    processMemory.sockets = undefined
+    budget.clients.sockets = undefined
     refill(Number.POSITIVE_INFINITY)
   })
   refill(0)
@@ -297,8 +294,8 @@ it("keeps few parsers of closed connections, because each keeps its unfinished h
 
 it("closes the oldest connections without a request when their system buffers would not fit the spare memory", async () => {
   const { post, seen, send } = await serve()
-  processMemory.spareBytes = 100 * 128 * 1024
-  onTestFinished(() => void Object.assign(processMemory, { spareBytes: Number.POSITIVE_INFINITY }))
+  budget.update({ spareBytes: 100 * 128 * 1024 })
+  onTestFinished(() => budget.update({ spareBytes: Number.POSITIVE_INFINITY }))
   send(get("/never"))
   await expect.poll(() => seen.requests.length).toBe(1)
   for (let count = 0; count < 110; count++) send("GET /unfinished")
@@ -309,19 +306,20 @@ it("closes the oldest connections without a request when their system buffers wo
 
 it("closes the oldest unfinished TLS handshakes of a flooded port, and neither its served clients nor those of another port", async () => {
   const { seen, send } = await serve()
-  processMemory.spareBytes = 0
+  budget.update({ spareBytes: 0 })
   // A shared key needs no certificate.
   const [psk, suite] = [Buffer.alloc(16), { ciphers: "PSK", maxVersion: "TLSv1.2" } as const]
   const accepted: Array<Socket> = []
   const server = createTlsServer({ ...suite, pskCallback: () => psk }).on("connection", (socket: Socket) => accepted.push(socket))
   HttpConnection.serve(
+    budget,
     server,
     (_, response) => response.end(),
     () => seen.evictions++
   )
   await once(server.listen(0, "127.0.0.1"), "listening")
   onTestFinished(() => {
-    processMemory.spareBytes = Number.POSITIVE_INFINITY
+    budget.update({ spareBytes: Number.POSITIVE_INFINITY })
     for (const socket of accepted) socket.destroy()
     server.close()
   })

@@ -1,4 +1,5 @@
 /** The fiber of a request ends, whenever its client disconnects. */
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Scope from "effect/Scope"
 import { once } from "node:events"
 import { createServer } from "node:http"
@@ -32,7 +33,12 @@ it.each([
     return HttpServerResponse.uint8Array(Buffer.alloc(request.url === "/long" ? 32 * 1024 * 1024 : 1))
   })
   const server = createServer()
-  HttpConnection.serve(server, Effect.runSync(NodeHttpServer.makeHandler(app, { scope: Effect.runSync(Scope.make()) })), () => {})
+  HttpConnection.serve(
+    noBudget,
+    server,
+    Effect.runSync(NodeHttpServer.makeHandler(app, { scope: Effect.runSync(Scope.make()) })),
+    () => {}
+  )
   await once(server.listen(0, "127.0.0.1"), "listening")
   onTestFinished(() => server.close().closeAllConnections())
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1")

@@ -5,7 +5,7 @@
 import { untilConfirmed, type WhenOwned } from "@effectmq/cluster/ownership/Ownership"
 import { type ActiveGroup, areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/scheduling/groupTime"
-import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
+import { QueueMemory } from "@effectmq/queues/scheduling/QueueMemory"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import { noStorage } from "@effectmq/queues/QueueStorage"
 import { type AdoptionLease, Turns } from "@effectmq/queues/scheduling/Turns"
@@ -58,7 +58,7 @@ const declaration: QueuesService["declaration"] = (definition, policy) => declar
 
 export const layerMemory: Layer.Layer<Queues> = Layer.sync(Queues, () => {
   const turns = new Turns(systemTime)
-  const budget = new MemoryBudget()
+  const budget = new QueueMemory()
   return {
     pressure: new WritePressure(),
     declaration,

@@ -2,7 +2,7 @@
  * The answers about a queue that wait for a proof of ownership.
  */
 import { type Confirmed, soleOwnership, untilConfirmed } from "@effectmq/cluster/ownership/Ownership"
-import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
+import { QueueMemory } from "@effectmq/queues/scheduling/QueueMemory"
 import { noStorage } from "@effectmq/queues/QueueStorage"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -31,7 +31,7 @@ const start = () => {
       pressure: new WritePressure(),
       whenOwned: untilConfirmed({ ...soleOwnership, confirm: (done) => void proofs.push(done) }, time),
       declaration: (definition) => declarationOf(definition),
-      open: (_, declared, host) => Effect.succeed(new MessageQueue(declared, host, turns, new MemoryBudget(), noStorage))
+      open: (_, declared, host) => Effect.succeed(new MessageQueue(declared, host, turns, new QueueMemory(), noStorage))
     }
   })
   const host = Effect.runSync(hosts.open("default"))

@@ -3,7 +3,7 @@
  */
 import { Controller } from "@effectmq/metadata/Controller"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
+import { QueueMemory } from "@effectmq/queues/scheduling/QueueMemory"
 import { noStorage } from "@effectmq/queues/QueueStorage"
 import { Wire } from "@effectmq/queues/links/Wire"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
@@ -73,7 +73,7 @@ const start = async () => {
       pressure: new WritePressure(),
       declaration: (definition) => declarationOf(definition),
       open: (_, declaration, host) =>
-        Effect.promise(async () => new MessageQueue(declaration, host, turns, new MemoryBudget(), noStorage))
+        Effect.promise(async () => new MessageQueue(declaration, host, turns, new QueueMemory(), noStorage))
     }
   })
   definitions.onChange((...change) => hosts.changed(...change))

@@ -1,7 +1,7 @@
 /**
  * `x-expires` counts only the time in which clients can reach the virtual host.
  */
-import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
+import { QueueMemory } from "@effectmq/queues/scheduling/QueueMemory"
 import { noStorage } from "@effectmq/queues/QueueStorage"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import * as Effect from "effect/Effect"
@@ -37,7 +37,7 @@ const start = async (isRestoreSlow: boolean) => {
       declaration: (definition) => declarationOf(definition),
       open: (_, declared, host) =>
         Effect.sync(() => {
-          const opened = new MessageQueue(declared, host, turns, new MemoryBudget(), noStorage)
+          const opened = new MessageQueue(declared, host, turns, new QueueMemory(), noStorage)
           if (isRestoreSlow) pass(slowMs)
           return opened
         })

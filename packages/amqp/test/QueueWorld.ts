@@ -5,7 +5,7 @@ import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { type AmqpMessage, framedMessage } from "../src/messages/AmqpMessage.js"
 import { writeProperties } from "../src/codec/ContentHeader.js"
 import type { FieldTable } from "../src/codec/FieldTable.js"
-import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
+import { QueueMemory } from "@effectmq/queues/scheduling/QueueMemory"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import type {
   Consumer,
@@ -106,7 +106,7 @@ export class QueueWorld implements QueueHost, Publisher {
       },
       this,
       this.turns,
-      new MemoryBudget(),
+      new QueueMemory(),
       storage
     )
   }

@@ -7,7 +7,6 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { frameOf, schemaIdHeader, withHeaderFrame } from "@effectmq/registry/payloads/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import {
   bindingName,
@@ -20,6 +19,7 @@ import {
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { lastHeaderValue } from "@effectmq/schemas/record/RecordHeaders"
 import type { ColumnMetrics, DataFile } from "@effectmq/schemas/rpc/IcebergRpcs"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
@@ -154,7 +154,7 @@ const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =
       }
       const batch = builder.finish()
       // The thread gets a copy, and answers with about as many bytes.
-      processMemory.allocated(3 * batch.length)
+      noteAllocated(3 * batch.length)
       const partitions = Int32Array.from(records, ({ partition }) => partition)
       return {
         call: "write",

@@ -2,7 +2,7 @@
  * Loads and stores of share partitions that have to wait for a place in their queue.
  */
 import * as Latch from "effect/Latch"
-import { MemoryAccount, MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
+import { MemoryAccount, AccountPool } from "@effectmq/network/budgets/AccountPool"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
@@ -96,7 +96,7 @@ it("only the consumer whose turn it is reserves memory for a read, and no more t
 
 it("on a node with ample memory, a fetch reserves only while memory is short", () => {
   onTestFinished(() => void (processMemory.stage = memoryStage.normal))
-  const account = new MemoryAccount([new MemoryBudget(() => 10_000)])
+  const account = new MemoryAccount([new AccountPool(() => 10_000)])
   const memory = new AnswerMemory(account)
   expect(memory.growTo(20_000)).toBe(true)
   memory.shrinkTo(5000)

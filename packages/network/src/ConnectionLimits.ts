@@ -4,13 +4,13 @@
  * A place is taken at accept, before any byte of the client is read, and given back when its socket is gone. Refusal reasons
  * are a bounded set, so that they can be labels of `effectmq_connections_refused_total`.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type Counter, Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { defaultMemoryBytesMax, MemoryBudget } from "./budgets/MemoryBudget.js"
+import { defaultMemoryBytesMax, AccountPool } from "./budgets/AccountPool.js"
 
 export const refusalReasons = [
   "total-limit",
@@ -33,7 +33,7 @@ export type RefusalReason = (typeof refusalReasons)[number]
 export interface ConnectionLimitsOptions {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
-  /** The size of the `MemoryBudget` of all connections. Default 256 MiB, or less in a small process. A given size is lowered only while memory is short. */
+  /** The memory that all connections may hold together. Default 256 MiB, or less in a small process. A given size is lowered only while memory is short. */
   readonly memoryBytesMax?: number
 }
 
@@ -53,7 +53,9 @@ export interface ConnectionLimitsService {
   refused(reason: RefusalReason): void
   /** How many places are taken. */
   connections(): number
-  readonly memory?: MemoryBudget
+  readonly memory?: AccountPool
+  /** Absent together with `memory`. */
+  readonly memoryBudget?: Budget
 }
 
 export class ConnectionLimits extends Context.Service<ConnectionLimits, ConnectionLimitsService>()(
@@ -66,7 +68,12 @@ export const layer = (
 ): Layer.Layer<ConnectionLimits, never, Meters> =>
   Layer.effect(
     ConnectionLimits,
-    Effect.map(Meters, (meters) => ({ ...makeLimits(liveOf(options), meters), memory: makeMemory(liveOf(options), meters) }))
+    Effect.gen(function* () {
+      const [meters, memoryBudget] = [yield* Meters, yield* MemoryBudget]
+      const memory = makeMemory(liveOf(options), meters, memoryBudget)
+      yield* memoryBudget.tenants.count(memory.countTenants)
+      return { ...makeLimits(liveOf(options), meters), memory, memoryBudget }
+    })
   )
 
 /** Without a memory budget: for links between nodes, which have their own flow control. */
@@ -78,12 +85,13 @@ export const layerCountsOnly = (
     Effect.map(Meters, (meters) => makeLimits(liveOf(options), meters))
   )
 
-const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService): MemoryBudget => {
-  const memory = new MemoryBudget(() => {
+const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService, budget: Budget): AccountPool => {
+  const { answers, configuredConnections, connections } = budget.of
+  const bytesMax = () => {
     const { memoryBytesMax: given } = options.current
-    if (given !== undefined && !processMemory.isShort) return given
-    return Math.min(processMemory.capped(given ?? defaultMemoryBytesMax, 1 / 2), Math.floor(processMemory.burstBytesMax))
-  })
+    return given === undefined ? connections.capped(defaultMemoryBytesMax) : configuredConnections.capped(given)
+  }
+  const memory = new AccountPool(bytesMax, connections, answers)
   meters.gauge(
     "effectmq_connections_memory_bytes",
     "Memory used by incomplete requests, decompression and unsent responses",

@@ -164,7 +164,7 @@ export class MemoryNetworkService {
     const { rate } = options
     const bucket = rate && new TokenBucket(rate.connectionsPerSecond, rate.burst)
     this.listenersByPort.set(port, {
-      home: new ConnectionHome(options.kind, connectionOptions, this.flush, acceptor, this.meters, rethrow, this.limits.memory),
+      home: new ConnectionHome(options.kind, connectionOptions, this.flush, acceptor, this.meters, rethrow, this.limits),
       admission: new Admission(this.limits, bucket),
       drainTimeoutMs: connectionOptions.drainTimeoutMs
     })

@@ -1,13 +1,17 @@
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { Pace } from "@effectmq/runtime/memory/Pace"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { workUnitsPerTurn } from "../src/budgets/ConnectionBudget.js"
 import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
 import type { Carrier } from "../src/connections/Carrier.js"
 import type { StreamConnection } from "../src/connections/StreamConnection.js"
 import { ConnectionHome } from "../src/connections/ConnectionHome.js"
+import { IntakeLine } from "../src/pacing/IntakeLine.js"
 import { TickFlush } from "../src/pacing/TickFlush.js"
-import { MemoryAccount, MemoryBudget } from "../src/budgets/MemoryBudget.js"
+import { MemoryAccount, AccountPool } from "../src/budgets/AccountPool.js"
+
+const budget = new Budget()
 
 const nothing = () => {}
 /** Keeps what it is sent until the test calls `onSent`. Its socket is the number of unread bytes. */
@@ -21,30 +25,29 @@ const carrier: Carrier<StreamConnection> = {
 }
 
 const refill = (intakeBytes: number) => {
-  processMemory.intakeBytes = intakeBytes
-  for (const listener of [...processMemory.refillListeners]) listener()
+  budget.intake.renew(intakeBytes)
 }
 
 /** A protocol in which each letter costs half a turn. */
 const makeNode = (nowMs?: () => number) => {
   const tasks: Array<() => void> = []
   const events: Array<string> = []
-  const memory = new MemoryBudget(() => 1_000_000)
+  const memory = new AccountPool(() => 1_000_000)
   const home = new ConnectionHome(
     "tcp",
     defaultConnectionOptions,
     new TickFlush((run) => tasks.push(run), undefined, nowMs),
     (connection) => {
-      const budget = connection.budget
+      const work = connection.budget
       const handle = (letters: Array<string>): void => {
         while (letters.length > 0) {
           events.push(letters.shift() as string)
-          if (budget.charge(workUnitsPerTurn / 2)) return budget.yield(() => handle(letters))
+          if (work.charge(workUnitsPerTurn / 2)) return work.yield(() => handle(letters))
         }
       }
       return {
         onData: (chunk) => handle([...chunk.toString()]),
-        onEvicted: () => events.push(`evicted ${budget.tenant}`),
+        onEvicted: () => events.push(`evicted ${work.tenant}`),
         onClose: () => events.push("."),
         onDrain: nothing,
         onShutdown: nothing
@@ -52,7 +55,7 @@ const makeNode = (nowMs?: () => number) => {
     },
     new MeterTable(),
     (error) => events.push(String(error)),
-    memory
+    { memory, memoryBudget: budget }
   )
   const connect = (tenant = "", unreadBytes = 0) => {
     const connection = home.accept(carrier, unreadBytes, { remoteAddress: "", remotePort: 1, localPort: 2 }, undefined)
@@ -144,12 +147,12 @@ describe("the memory budget", () => {
 
   it("obeys a protocol's limit as well", () => {
     const { connect, memory } = makeNode()
-    const account = connect().budget.memoryWithin(new MemoryBudget(() => 50_000))
+    const account = connect().budget.memoryWithin(new AccountPool(() => 50_000))
     expect([account.take(40_000), account.take(40_000), account.freeBytes, memory.bytes]).toEqual([true, false, 10_000, 40_000])
   })
 
   it("charges each listener's own budget under a common limit, and closes all accounts with their connection", () => {
-    const limit = new MemoryBudget(() => 50_000)
+    const limit = new AccountPool(() => 50_000)
     const [first, second] = [makeNode(), makeNode()]
     const { budget } = first.connect()
     for (const bytes of [1, 10, 100]) budget.memoryWithin(limit).take(bytes)
@@ -189,9 +192,9 @@ describe("the memory budget", () => {
 
   it("turns large senders away once those that wait leave no spare memory, and never a few of them", () => {
     const none = Number.POSITIVE_INFINITY
-    Object.assign(processMemory, { workingBytes: 80 * 2 ** 20, spareBytes: 0 })
+    budget.update({ workingBytes: 80 * 2 ** 20, spareBytes: 0 })
     onTestFinished(() => {
-      Object.assign(processMemory, { workingBytes: none, spareBytes: none })
+      budget.update({ workingBytes: none, spareBytes: none })
       refill(none)
     })
     const { connect, seen } = makeNode()
@@ -203,9 +206,9 @@ describe("the memory budget", () => {
     refill(0)
     expect(Array.from({ length: 40 }, () => send("early")).join("")).toBe("")
     expect([send("late"), send("finished", 0)]).toEqual(["evicted late", ""])
-    processMemory.spareBytes = 10 * 2 ** 20
+    budget.update({ spareBytes: 10 * 2 ** 20 })
     expect(send("fitting")).toBe("")
-    processMemory.spareBytes = 0
+    budget.update({ spareBytes: 0 })
     connect("not read yet", 65_536)
     connect("long request", 20_000)
     connect("blocked", 65_536).pause(1)
@@ -220,11 +223,24 @@ describe("the memory budget", () => {
     expect(connection.budget.pausedInput()).toEqual({ bytes: 501_000 + 65_536, position: 0 })
   })
 
+  it("slows the clients of a heavy tenant first, and resumes them last", () => {
+    const resumed: Array<string> = []
+    const intake = new Pace()
+    const line = new IntakeLine({ intake, tenants: { isHeavy: (tenant) => tenant === "loud" } })
+    const isPaused = (tenant: string) => line.received({ pause: () => {}, resume: () => resumed.push(tenant) }, 1000, tenant)
+    intake.renew(3500)
+    expect(["loud", "loud", "quiet", "quiet", "loud"].map(isPaused)).toEqual([false, true, false, true, true])
+    intake.renew(1000)
+    expect(resumed).toEqual(["quiet", "loud"])
+    intake.renew(Number.POSITIVE_INFINITY)
+    expect(line.size).toBe(0)
+  })
+
   it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {
     const mebibyte = 2 ** 20
-    processMemory.spareBytes = 14 * mebibyte
-    onTestFinished(() => void Object.assign(processMemory, { spareBytes: Number.POSITIVE_INFINITY }))
-    const account = new MemoryAccount([new MemoryBudget(() => 40 * mebibyte)])
+    budget.update({ spareBytes: 14 * mebibyte })
+    onTestFinished(() => budget.update({ spareBytes: Number.POSITIVE_INFINITY }))
+    const account = new MemoryAccount([new AccountPool(() => 40 * mebibyte, undefined, budget.of.answers)])
     const freeAfter = (mebibytes: number) => account.take(mebibytes * mebibyte) && account.freeBytes / mebibyte
     expect([0, 10, 20, 10].map(freeAfter)).toEqual([14, 4, 0.5, 0])
   })

@@ -2,15 +2,17 @@
 import { once } from "node:events"
 import { type ClientHttp2Session, connect, constants } from "node:http2"
 import { type AddressInfo, createServer } from "node:net"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { MemoryAccount } from "../src/budgets/MemoryBudget.js"
+import { MemoryAccount } from "../src/budgets/AccountPool.js"
 import { callBytes, GrpcConnection, type GrpcService } from "../src/clients/GrpcConnection.js"
 
+const budget = new Budget()
+
 /** A server with room for ten calls with short headers, beside the first of each connection. It never answers. */
-const serve = async (limitBytes = 2 ** 28) => {
-  Object.assign(processMemory, { limitBytes, workingBytes: 4 * 10.5 * callBytes })
-  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+const serve = async (workingBytes = 4 * 10.5 * callBytes) => {
+  budget.update({ workingBytes })
+
   const calls = { open: 0, connections: 0 }
   const messages: Array<string> = []
   const service: GrpcService = {
@@ -29,7 +31,7 @@ const serve = async (limitBytes = 2 ** 28) => {
       close: () => socket.destroy(),
       pause() {},
       resume() {},
-      budget: { tenant: "", memory: new MemoryAccount([]) }
+      budget: { tenant: "", node: budget, memory: new MemoryAccount([]) }
     }
     const grpc = new GrpcConnection(connection as never, service)
     socket.on("data", (chunk: Buffer) => grpc.onData(chunk)).on("close", () => grpc.onClose())
@@ -69,7 +71,7 @@ it("serves a client beside many connections with one idle call each", async () =
   await expect.poll(() => calls.open).toBe(25)
 })
 
-it("refuses no call if the budget is ample", async () => {
+it("refuses no call if the budget is large", async () => {
   const { calls, open } = await serve(2 ** 31)
   open(30)
   await expect.poll(() => calls.open).toBe(30)

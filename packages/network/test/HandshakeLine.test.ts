@@ -1,8 +1,8 @@
 import type { Socket } from "node:net"
 import { PassThrough } from "node:stream"
 import { setImmediate as nextTurn } from "node:timers/promises"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { expect, it, onTestFinished } from "vitest"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { beforeEach, expect, it } from "vitest"
 import type { Arrival } from "../src/listeners/AcceptGate.js"
 import {
   contendedHandshakeMsMax,
@@ -15,24 +15,29 @@ import {
 
 const recordOf = (text: string) => Buffer.from(`\x16\x03\x01\x00${String.fromCharCode(text.length)}${text}`)
 
-const budgetFor = (handshakes: number, limitBytes = 2 ** 28) => {
-  Object.assign(processMemory, { limitBytes, workingBytes: 8 * (handshakes + 0.5) * handshakeBytes })
-  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
-}
+let budget = new Budget()
+beforeEach(() => void (budget = new Budget()))
+
+const budgetFor = (handshakes: number) => budget.update({ workingBytes: 8 * (handshakes + 0.5) * handshakeBytes })
+
+const refusesNow = () => false
 
 /** A line at which clients have arrived in one turn. Each has sent its number as its first message. Number 0 is the last that need not wait. */
-const lineOf = async (count: number, allUnfinished = { count: 0 }) => {
+const lineOf = async (count: number, gateRefuses = refusesNow) => {
   const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
   const begin = (socket: Socket) => void begun.push(String(socket.read()).slice(5))
-  const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs, allUnfinished)
+  const line = new HandshakeLine(budget, begin, tasks.push.bind(tasks), () => clock.nowMs)
   const refused: Array<number> = []
   for (let at = 1; at < promptHandshakesMax; at++)
-    line.enter(new PassThrough() as unknown as Socket, { gate: { refuse: () => refused.push(at) } } as unknown as Arrival)
+    line.enter(
+      new PassThrough() as unknown as Socket,
+      { gate: { refusesNow, refuse: () => refused.push(at) } } as unknown as Arrival
+    )
   expect(begun.splice(0)).toHaveLength(promptHandshakesMax - 1)
   const sockets = Array.from({ length: count }, (_, at) => {
     const socket = new PassThrough()
     socket.write(recordOf(String(at)))
-    const gate = { setQueued: () => {}, refuse: () => socket.destroy() }
+    const gate = { refusesNow: gateRefuses, setQueued: () => {}, refuse: () => socket.destroy() }
     line.enter(socket as unknown as Socket, { gate } as unknown as Arrival)
     return socket
   })
@@ -63,17 +68,19 @@ it("serves the newest clients first once the wait is long", async () => {
   expect(finish()).toBe("0654321")
 })
 
-it("lets no client wait for memory if the budget is ample", async () => {
-  budgetFor(1, 2 ** 31)
-  expect((await lineOf(7)).finish()).toBe("0123456")
+it("begins no handshake for an accepted client once memory has run out", async () => {
+  let placesLeft = 3
+  const { finish } = await lineOf(7, () => --placesLeft < 0)
+  expect(finish()).toBe("012")
+  expect(budget.of.handshakes.bytes).toBe((promptHandshakesMax + 2) * handshakeBytes)
 })
 
-it("near the limit, begins a handshake only once its first record is whole", async () => {
+it("begins a handshake only once its first record is whole", async () => {
   budgetFor(2 * promptHandshakesMax)
   const { finish, line } = await lineOf(1)
   const [socket, record] = [new PassThrough(), recordOf("late")]
   expect(finish()).toBe("0")
-  line.enter(socket as unknown as Socket, { gate: { setQueued: () => {} } } as unknown as Arrival)
+  line.enter(socket as unknown as Socket, { gate: { refusesNow, setQueued: () => {} } } as unknown as Arrival)
   for (const byte of record) {
     expect(finish()).toBe("0")
     socket.write(Buffer.of(byte))
@@ -98,29 +105,26 @@ it("lets clients wait for the memory of unfinished handshakes, and ends a slow o
 it("begins only as many handshakes as the spare memory would cover at their largest size", async () => {
   budgetFor(2 * promptHandshakesMax)
   const ofOtherListeners = 10
-  const { finish } = await lineOf(7, { count: ofOtherListeners })
-  processMemory.spareBytes = (promptHandshakesMax + ofOtherListeners + 2.5) * handshakeBytesMax
-  onTestFinished(() => void (processMemory.spareBytes = Number.POSITIVE_INFINITY))
+  const { finish } = await lineOf(7)
+  budget.of.handshakes.take(ofOtherListeners * handshakeBytes)
+  budget.update({ spareBytes: (promptHandshakesMax + ofOtherListeners + 2.5) * handshakeBytesMax })
+
   expect(finish()).toBe("012")
 })
 
-it.each([
-  [2 ** 28, true],
-  [2 ** 31, false]
-])("with a budget of %i bytes, refusing a waiting client that sends more than any hello is %s", async (limitBytes, isRefused) => {
-  budgetFor(2 * promptHandshakesMax, limitBytes)
+it("refuses a waiting client that sends more than any hello", async () => {
   const { sockets } = await lineOf(2)
   sockets[1].write(Buffer.alloc(20_000))
   await nextTurn()
-  expect(sockets[1].destroyed).toBe(isRefused)
+  expect(sockets[1].destroyed).toBe(true)
 })
 
 it("refuses the other clients with long hellos before it has read them", async () => {
   budgetFor(2 * promptHandshakesMax)
   const { finish, sockets } = await lineOf(5)
   const inputBytesOf = (socket: object) => (socket === sockets[2] ? 100 : 20_000)
-  processMemory.sockets = { outputBytesMax: 0, limitsAlways: true, limitBuffers() {}, discardOutput() {}, inputBytesOf }
-  onTestFinished(() => void (processMemory.sockets = undefined))
+  budget.clients.sockets = { outputBytesMax: 0, limitBuffers() {}, discardOutput() {}, inputBytesOf }
+
   sockets[1].write(Buffer.alloc(20_000))
   await nextTurn()
   expect([finish(), sockets[0].destroyed]).toEqual(["02", false])

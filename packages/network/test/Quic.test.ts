@@ -13,7 +13,7 @@ import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import * as fc from "fast-check"
 import { randomBytes } from "node:crypto"
-import { MemoryAccount, MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
+import { MemoryAccount, AccountPool } from "@effectmq/network/budgets/AccountPool"
 import { QuicMemory } from "../src/listeners/quic/QuicMemory.js"
 import { createSocket } from "node:dgram"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
@@ -154,10 +154,10 @@ describe.runIf(hasQuic)("QUIC's buffers", () => {
   const memoryBytesMax = 256 * 1024
   const budgeted = (
     name: string,
-    body: (memory: MemoryBudget) => Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>
+    body: (memory: AccountPool) => Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>
   ) =>
     it.live(name, () =>
-      Effect.flatMap(ConnectionLimits.ConnectionLimits, ({ memory }) => body(memory as MemoryBudget)).pipe(
+      Effect.flatMap(ConnectionLimits.ConnectionLimits, ({ memory }) => body(memory as AccountPool)).pipe(
         Effect.provide(
           Layer.provideMerge(ConnectionLimits.layer({ ...ConnectionLimits.defaultConnectionLimits, memoryBytesMax }), layerMemory)
         )
@@ -204,7 +204,7 @@ describe.runIf(hasQuic)("QUIC's buffers", () => {
 })
 
 it("data behind a gap in a QUIC stream count although they cannot be read, and acknowledgements do not", () => {
-  const budget = new MemoryBudget(() => 100_000)
+  const budget = new AccountPool(() => 100_000)
   let evictions = 0
   const memory = new QuicMemory({ memory: new MemoryAccount([budget]), evicted: () => evictions++ }, [budget], () => 0)
   const receive = (count: number, bytes: number) => {

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto"
 import { Duplex } from "node:stream"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { expect, it, onTestFinished } from "vitest"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { expect, it } from "vitest"
 import { writeInPieces } from "../src/sockets/writeInPieces.js"
 
 class SecureSocket extends Duplex {
@@ -19,13 +19,12 @@ class SecureSocket extends Duplex {
 }
 
 it.each([
-  { limitMib: 256, sizes: [65_536, 65_536, 65_536, 3392] },
-  { limitMib: 4096, sizes: [200_000] }
-])("a node of $limitMib MiB encrypts a large message as $sizes", async ({ limitMib, sizes }) => {
-  processMemory.limitBytes = limitMib * 1024 * 1024
-  onTestFinished(() => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY }))
+  { workingMib: 80, sizes: [65_536, 65_536, 65_536, 3392] },
+  { workingMib: 3200, sizes: [200_000] }
+])("a node with $workingMib MiB of working memory encrypts a large message as $sizes", async ({ workingMib, sizes }) => {
+  const memory = new Budget({ workingBytes: workingMib * 1024 * 1024 })
   const [socket, bytes] = [new SecureSocket(), randomBytes(200_000)]
-  await new Promise((resolve) => writeInPieces(socket, bytes, resolve))
+  await new Promise((resolve) => writeInPieces(socket, bytes, resolve, memory))
   expect(socket.writes.map(({ length }) => length)).toEqual(sizes)
   expect(Buffer.concat(socket.writes).equals(bytes)).toBe(true)
   expect(socket._writev).toBe(SecureSocket.prototype._writev)

@@ -20,7 +20,7 @@ import type { DeathReason } from "./messages/Death.js"
 import type { MessageFormats } from "./MessageFormats.js"
 import { type Entry, entryState } from "./delivery/Entry.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import type { MemoryBudget } from "./scheduling/MemoryBudget.js"
+import type { QueueMemory } from "./scheduling/QueueMemory.js"
 import type {
   Adopted,
   Consumer,
@@ -91,7 +91,7 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
     declaration: QueueDeclaration,
     private readonly host: QueueHost,
     private readonly turns: Turns,
-    budget: MemoryBudget,
+    budget: QueueMemory,
     storage: QueueStorage,
     readonly formats: MessageFormats
   ) {

@@ -5,7 +5,7 @@ import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { ConsumeOptions, QueueDeclaration } from "../src/Queue.js"
 import { QueueLink } from "../src/links/client/QueueLink.js"
@@ -118,10 +118,10 @@ class Cluster extends QueueWorld {
     const storage = { ...noStorage, priorities: [0], lane, tenant: "t", queueId: "one" }
     this.openNamesake = () => {
       const other = { ...noStorage, tenant: "other", queueId: "three" }
-      return new MessageQueue(this.declaration, this, turns, new MemoryBudget(), other, plainFormats)
+      return new MessageQueue(this.declaration, this, turns, new QueueMemory(), other, plainFormats)
     }
     return (id) => {
-      this.owned = new MessageQueue(this.declaration, this, turns, new MemoryBudget(), storage, plainFormats)
+      this.owned = new MessageQueue(this.declaration, this, turns, new QueueMemory(), storage, plainFormats)
       if (id !== undefined) server.offer(id, this.owned)
     }
   }

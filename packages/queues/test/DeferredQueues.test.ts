@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { DeferredQueues } from "../src/opening/DeferredQueues.js"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { Queue } from "../src/Queue.js"
 import { plainSettings } from "../src/QueueSettings.js"
@@ -27,7 +27,7 @@ const start = () => {
     open: (_, declaration, its) =>
       Effect.callback<Queue>((resume) => {
         opening.push(() => {
-          const queue = new MessageQueue(declaration, its, world.turns, new MemoryBudget(), noStorage, plainFormats)
+          const queue = new MessageQueue(declaration, its, world.turns, new QueueMemory(), noStorage, plainFormats)
           queue.publish(messageOf(0), undefined, 0)
           resume(Effect.succeed(queue))
         })

@@ -5,7 +5,7 @@ import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { QueueLink } from "../src/links/client/QueueLink.js"
 import { QueueServer, type QueueServerPorts } from "../src/links/server/QueueServer.js"
 import { RemoteQueue } from "../src/links/client/RemoteQueue.js"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { Queue, QueueDeclaration } from "../src/Queue.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
@@ -30,7 +30,7 @@ export class LinkedWorld extends QueueWorld {
     whenOwned: (callback) => void this.proofs.push(callback),
     open: (_, declaration, host, done) => {
       if (this.given !== undefined) return done(this.given)
-      const queue = new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage, plainFormats)
+      const queue = new MessageQueue(declaration, host, this.turns, new QueueMemory(), noStorage, plainFormats)
       done(this.canOpen ? Object.assign(queue, { foreignTopic: this.foreignTopic }) : undefined)
     },
     prepare: (_, __, done) => done(true),

@@ -16,7 +16,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { describe, expect, it } from "vitest"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { Delivery, QueueDeclaration } from "../src/Queue.js"
 import { plainSettings } from "../src/QueueSettings.js"
@@ -62,7 +62,7 @@ const start = async (disk: SimulatedDisk, declaration: QueueDeclaration, world: 
     const stored = yield* StoredQueues.open({ engine, turns, durability: liveOf("fsync"), run, pressure: new WritePressure() })
     const storage = yield* stored.storageOf("default", declaration)
     // So little memory that most messages are read from the store.
-    return new MessageQueue(declaration, world, turns, new MemoryBudget(4000, 400), storage, plainFormats)
+    return new MessageQueue(declaration, world, turns, new QueueMemory(4000, 400), storage, plainFormats)
   })
   const exit = await Effect.runPromiseExit(opening)
   if (Exit.isSuccess(exit)) return { queue: exit.value, close }

@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { QueueDeclaration, QueueHost } from "../src/Queue.js"
 import { QueueOpener } from "../src/opening/QueueOpener.js"
@@ -13,7 +13,7 @@ it("a queue that needs no storage opens in the same turn of the event loop, with
   const { pressure, time, turns } = new LinkedWorld()
   const declaration: QueueDeclaration = { name: "q", kind: "classic", durable: true, autoDelete: false, settings: plainSettings }
   const open = (host: QueueHost) =>
-    Effect.sync(() => new MessageQueue(declaration, host, turns, new MemoryBudget(), noStorage, plainFormats))
+    Effect.sync(() => new MessageQueue(declaration, host, turns, new QueueMemory(), noStorage, plainFormats))
   const opening = new QueueOpener(time, pressure).open(
     { tenant: "t", declaration, foreignTopic: undefined, open, discard: Effect.void },
     { deadLetter: () => {}, ended: () => {} }

@@ -3,7 +3,7 @@
  */
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import type { Buried } from "../src/messages/Death.js"
-import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
+import { QueueMemory } from "../src/scheduling/QueueMemory.js"
 import type { MessageFormats } from "../src/MessageFormats.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type {
@@ -134,7 +134,7 @@ export class QueueWorld implements QueueHost, Publisher {
       },
       this,
       this.turns,
-      new MemoryBudget(),
+      new QueueMemory(),
       storage,
       plainFormats
     )

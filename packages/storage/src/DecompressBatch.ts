@@ -2,9 +2,10 @@
  * Makes the records of a compressed batch readable. All functions throw `BytesError` where they cannot be unpacked.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { codecOf } from "./batches/Codecs.js"
 import { withPackedRecords } from "./batches/withPackedRecords.js"
 
@@ -22,7 +23,7 @@ const recordsOf = (batch: Uint8Array): Buffer =>
  * left as much garbage.
  */
 const reported = (unpacked: Buffer | undefined, bytesMax: number): Buffer | undefined => {
-  processMemory.allocated(unpacked?.length ?? bytesMax)
+  noteAllocated(unpacked?.length ?? bytesMax)
   return unpacked
 }
 
@@ -82,7 +83,7 @@ export const unpackRecordsAsync = async (batch: Uint8Array, bytesMax: number = u
 
 const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => {
   if (records === undefined) throw new BytesError(`the records of a batch decompress to more than ${unpackedBytesMax} bytes`)
-  processMemory.allocated(records.length)
+  noteAllocated(records.length)
   return withPackedRecords(batch, records, "none")
 }
 

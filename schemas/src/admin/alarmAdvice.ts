@@ -15,7 +15,8 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-tier-away":
     "Check the address, keys and bucket of the tier; the log has the cause. Topics grow on the disk meanwhile.",
   "event-loop-slow": "The node is CPU-bound. Move clients to another node, or look for a client that floods it.",
-  "memory-high": "Look for slow consumers and long queues, or lower the queue limits. If the heap is full, raise its limit.",
+  "memory-high": "See what the largest tenant stores, and look for slow consumers. If the heap is full, raise its limit.",
+  "memory-tenant-high": "Have that tenant delete retained or delayed messages or sessions, or give the node more memory.",
   "connections-near-limit": "Raise limits.connectionsMax, or add a node.",
   "sessions-near-limit": "Delete abandoned sessions, shorten their expiry, or raise mqtt.session.persistentMax.",
   "retained-near-limit": "Delete unused retained messages, or raise mqtt.retained.messagesMax.",

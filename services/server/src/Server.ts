@@ -9,6 +9,7 @@ import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./cluster/Groups.js"
 import * as MemoryBudget from "./memory/memoryBudget.js"
 import * as YoungCollections from "./memory/youngCollections.js"
+import * as TenantMemory from "./memory/tenantMemory.js"
 import * as MemoryMeters from "./memory/MemoryMeters.js"
 import * as Mirrors from "./protocols/Mirrors.js"
 import { resolve } from "node:path"
@@ -209,6 +210,7 @@ const roles = (
   const upkeep = Layer.mergeAll(
     AlarmRules.layer(liveWithRoom),
     MemoryMeters.layer(settings["node.id"]),
+    TenantMemory.layer,
     ClusterAlarms.layer,
     Rules.alarms,
     Layer.unwrap(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
@@ -248,7 +250,8 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
     Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(afterTurn(roles(serverSettings, replaced, protocols))),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
-    Layer.provide([MemoryBudget.layer(serverSettings.live), YoungCollections.layer, watchOpenFiles]),
+    Layer.provide([YoungCollections.layer, watchOpenFiles]),
+    Layer.provideMerge(MemoryBudget.layer(serverSettings.live)),
     Layer.provideMerge(afterTurn(common(serverSettings))),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
     Layer.provideMerge(

@@ -3,12 +3,14 @@ import { Message } from "@effectmq/messaging/messages/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/image/Image"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { describe, expect, it } from "@effect/vitest"
+import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { request as httpRequest } from "node:http"
 import { type Answer, api, auditEvents, layer, request } from "./adminHarness.js"
 import { AdminServer } from "@effectmq/admin/AdminServer"
+
+const budget = new Budget()
 
 const put = (body: unknown) => ({ method: "PUT", body })
 
@@ -261,10 +263,10 @@ describe("what topics hold", () => {
       })
       const pageLength = Effect.map(api("/topics/sensors/records?limit=5"), ({ body }) => body.records.length)
       expect(yield* pageLength).toBe(5)
-      yield* Effect.addFinalizer(() => Effect.sync(() => (processMemory.workingBytes = Number.POSITIVE_INFINITY)))
-      processMemory.workingBytes = 80 * 1024 * 1024
+
+      budget.update({ workingBytes: 80 * 1024 * 1024 })
       expect(yield* pageLength).toBe(3)
-    }).pipe(Effect.provide(layer()))
+    }).pipe(Effect.provide(layer()), Effect.provideService(MemoryBudget, budget))
   )
 })
 

@@ -1,12 +1,19 @@
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
-import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ClientRelief"
+import { Budget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { budgetBytesOf } from "../src/memory/memoryBudget.js"
 import { failoverShare } from "../src/memory/MemoryMeters.js"
 import { MemoryWatch } from "../src/memory/MemoryWatch.js"
 
+const budget = new Budget()
+
 const mebibyte = 1024 * 1024
+
+/** Makes the watch measure at once. */
+const check = () => noteAllocated(1000 * mebibyte)
 
 /** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
 const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
@@ -28,7 +35,7 @@ const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
       shed: () => void [backlogs.delete(name), inputs.delete(name)]
     })
   )
-  processMemory.consumers.add(consumers)
+  budget.clients.consumers.add(consumers)
   const measure = () => {
     const clients = [...backlogs.values(), ...Array.from(inputs.values(), ({ mebibytes }) => mebibytes)]
     const used = clients.reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
@@ -43,6 +50,7 @@ const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
     return canTrim
   }
   const watch = new MemoryWatch(
+    budget,
     1000 * mebibyte,
     80,
     {
@@ -60,9 +68,9 @@ const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
     }
   )
   onTestFinished(() => {
-    watch.stop()
+    watch.end()
     cache.clear()
-    processMemory.consumers.delete(consumers)
+    budget.clients.consumers.delete(consumers)
     vi.useRealTimers()
   })
   return { backlogs, held, inputs, told }
@@ -74,10 +82,10 @@ it("does nothing while memory is ample, and only collects garbage that fills it"
   vi.advanceTimersByTime(60_000)
   expect(held.collections).toBe(0)
   held.garbage = 350
-  processMemory.allocated(350 * mebibyte)
+  noteAllocated(350 * mebibyte)
   expect(held.garbage).toBe(0)
   vi.advanceTimersByTime(60_000)
-  expect([told, processMemory.intakeBytes]).toEqual([[], Number.POSITIVE_INFINITY])
+  expect([told, budget.intake.freeBytes]).toEqual([[], Number.POSITIVE_INFINITY])
 })
 
 it("slows nobody if emptying the caches is enough", () => {
@@ -103,14 +111,14 @@ it("refuses state last, sheds nobody for it, and recovers although the allocator
   held.state = 820
   vi.advanceTimersByTime(10_000)
   expect(told).toEqual([1, 2, 3, 4])
-  expect([processMemory.refusesState, processMemory.isExhausted]).toEqual([true, false])
-  expect(processMemory.intakeBytes).toBeLessThan(3 * mebibyte)
+  expect([budget.refusesState("default"), budget.measured.isExhausted]).toEqual([true, false])
+  expect(budget.intake.freeBytes).toBeLessThan(3 * mebibyte)
   held.state = 890
   vi.advanceTimersByTime(3000)
-  expect(processMemory.isExhausted).toBe(true)
+  expect(budget.measured.isExhausted).toBe(true)
   Object.assign(held, { state: 100, unreturned: 860 })
   vi.advanceTimersByTime(3000)
-  expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
+  expect([budget.measured.stage, budget.measured.isExhausted]).toEqual([memoryStage.normal, false])
 })
 
 it("sheds a sender whose paused input keeps memory short, and spares one that is still read in turns", () => {
@@ -140,7 +148,7 @@ it("lowers the mark when memory that it cannot see nears the limit", () => {
   const { held } = watched()
   Object.assign(held, { state: 500, unreturned: 450 })
   vi.advanceTimersByTime(10_000)
-  expect(processMemory.refusesState).toBe(true)
+  expect(budget.refusesState("default")).toBe(true)
 })
 
 it("refuses at once if such memory leaves no time for the earlier stages", () => {
@@ -154,27 +162,27 @@ it("stops refusing once such memory has stopped growing, and refuses again if it
   const { held } = watched()
   Object.assign(held, { state: 500, unreturned: 450 })
   vi.advanceTimersByTime(30_000)
-  expect(processMemory.stage).toBe(memoryStage.normal)
+  expect(budget.measured.stage).toBe(memoryStage.normal)
   held.unreturned = 475
   vi.advanceTimersByTime(60_000)
-  expect(processMemory.refusesState).toBe(true)
+  expect(budget.refusesState("default")).toBe(true)
 })
 
 it("trims the allocator before its free memory leaves no room for a burst, and slows nobody for it", () => {
   const { held, told } = watched({ canTrim: true })
   Object.assign(held, { state: 300, unreturned: 540 })
   vi.advanceTimersByTime(2000)
-  expect([held.unreturned, told, processMemory.spareBytes / mebibyte]).toEqual([0, [], 600])
+  expect([held.unreturned, told, budget.measured.spareBytes / mebibyte]).toEqual([0, [], 600])
 })
 
 it("refuses connections while a native library fills the memory, and no longer", () => {
   const { held } = watched({ canTrim: true })
   held.native = 840
   vi.advanceTimersByTime(60_000)
-  expect([processMemory.refusesState, processMemory.isExhausted]).toEqual([true, true])
+  expect([budget.refusesState("default"), budget.measured.isExhausted]).toEqual([true, true])
   Object.assign(held, { native: 0, unreturned: 840 })
   vi.advanceTimersByTime(3000)
-  expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
+  expect([budget.measured.stage, budget.measured.isExhausted]).toEqual([memoryStage.normal, false])
 })
 
 it("collects no more often when native memory keeps the process just below the mark", () => {
@@ -198,14 +206,14 @@ it("counts the system's buffers of sockets, and sheds the client that fills them
 it("does not collect again at once only because sockets have filled meanwhile", () => {
   const { held } = watched({ collectionMs: 100 })
   Object.assign(held, { state: 700, garbage: 300 })
-  processMemory.check()
+  check()
   held.sockets = 99
   vi.setSystemTime(Date.now() + 50)
   held.garbage = 5
-  processMemory.check()
+  check()
   expect(held.collections).toBe(1)
   vi.setSystemTime(Date.now() + 400)
-  processMemory.check()
+  check()
   expect(held.collections).toBe(2)
 })
 
@@ -214,7 +222,7 @@ it("keeps half of the working memory free for the state of a failed node", () =>
   const lacksRoomAt = (movable: number) => {
     held.movable = movable
     vi.advanceTimersByTime(1000)
-    return processMemory.lacksFailoverRoom
+    return budget.measured.lacksFailoverRoom
   }
   expect([350, 355, 350].map(lacksRoomAt)).toEqual([false, true, false])
 })
@@ -242,15 +250,15 @@ it("lets a backlog be read only as fast as clients may send", () => {
   let reads = 0
   const read = (): void => {
     reads++
-    processMemory.noteRead(mebibyte)
-    if (reads < 12) processMemory.whenReadable(read)
+    budget.intake.take(mebibyte)
+    if (reads < 12) budget.intake.run(read)
   }
-  processMemory.whenReadable(read)
+  budget.intake.run(read)
   expect(reads).toBe(3)
   vi.advanceTimersByTime(100)
   expect(reads).toBe(6)
   vi.advanceTimersByTime(1000)
-  expect([reads, processMemory.refillListeners.size]).toEqual([12, 0])
+  expect(reads).toBe(12)
 })
 
 it.each([
@@ -264,11 +272,13 @@ it.each([
   const read = (): void => {
     reads++
     held.garbage += garbage
-    processMemory.allocated(garbage * mebibyte)
+    noteAllocated(garbage * mebibyte)
+    if (isReading) budget.intake.whenFree(read)
   }
-  processMemory.refillListeners.add(read)
+  let isReading = true
+  budget.intake.whenFree(read)
   vi.advanceTimersByTime(5000)
-  processMemory.refillListeners.delete(read)
+  isReading = false
   expect(reads).toBe(expected)
 })
 
@@ -280,23 +290,23 @@ it.each([
   held.state = 700
   const litter = (mebibytes: number): void => {
     held.garbage += mebibytes
-    processMemory.check()
+    check()
   }
   litter(300)
-  expect(processMemory.backgroundBytes).toBe(Number.POSITIVE_INFINITY)
+  expect(budget.background.freeBytes).toBe(Number.POSITIVE_INFINITY)
   vi.advanceTimersByTime(1)
   litter(300)
   const resumed = vi.fn()
-  processMemory.whenBackgroundMayRun(resumed)
+  budget.background.run(resumed)
   let pausedTicks = 0
   for (; resumed.mock.calls.length === 0 && pausedTicks < 20; pausedTicks++) {
-    expect(processMemory.intakeBytes).toBe(Number.POSITIVE_INFINITY)
+    expect(budget.intake.freeBytes).toBe(Number.POSITIVE_INFINITY)
     litter(garbage)
     vi.advanceTimersByTime(100)
   }
   expect(pausedTicks).toBeGreaterThan(1)
   expect(pausedTicks).toBeLessThan(6)
-  expect(Number.isFinite(processMemory.backgroundBytes)).toBe(garbage > 0)
+  expect(Number.isFinite(budget.background.freeBytes)).toBe(garbage > 0)
 })
 
 it.each([
@@ -311,7 +321,7 @@ it.each([
   expect(told).toEqual(keepsRefusing ? [1, 2, 3, 4] : [1, 2, 3, 4, memoryStage.normal])
   held.state += 30
   vi.advanceTimersByTime(10_000)
-  expect(processMemory.refusesState).toBe(true)
+  expect(budget.refusesState("default")).toBe(true)
 })
 
 it("shares a node's memory between its processes and their supervisor", () => {

@@ -40,8 +40,9 @@ it("a small buffer shares a block of at most 8 KiB, whatever Node's default is",
 const burstScript = `
   import { syncBuiltinESMExports } from "node:module"
   import v8 from "node:v8"
-  import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-  import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
+  import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { leaveRoomForBuffers } from "@effectmq/server/memory/V8Tuning"
   import * as Effect from "effect/Effect"
   import * as TestClock from "effect/testing/TestClock"
   let latest
@@ -50,13 +51,13 @@ const burstScript = `
   process.cpuUsage = () => ({ system: 0, user: 0 })
   syncBuiltinESMExports()
   const run = Effect.gen(function* () {
-    yield* tuneV8
+    yield* Effect.forkScoped(leaveRoomForBuffers(new Budget()))
     for (let second = 0; second < 20; second++) {
-      processMemory.allocated(1_000_000)
+      noteAllocated(1_000_000)
       yield* TestClock.adjust("1 second")
     }
     const afterTrickle = latest
-    processMemory.allocated(10_000_000)
+    noteAllocated(10_000_000)
     const afterBurst = latest
     yield* TestClock.adjust("10 seconds")
     console.log(JSON.stringify([afterTrickle, afterBurst, latest]))
@@ -73,14 +74,14 @@ it("a burst of buffers gives a quiet process the room of a busy one at once, and
 const flagsScript = (limitBytes: number) => `
   import { syncBuiltinESMExports } from "node:module"
   import v8 from "node:v8"
-  import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-  import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
+  import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { leaveRoomForBuffers, tuneV8 } from "@effectmq/server/memory/V8Tuning"
   import * as Effect from "effect/Effect"
   v8.setFlagsFromString = console.log
   v8.getHeapStatistics = () => ({ used_heap_size: 100_000_000 })
   syncBuiltinESMExports()
-  Object.assign(processMemory, { limitBytes: ${limitBytes}, workingBytes: 80 * 2 ** 20, usedBytes: 170 * 2 ** 20 })
-  await Effect.runPromise(Effect.scoped(Effect.andThen(tuneV8, Effect.yieldNow)))
+  const budget = new Budget( { limitBytes: ${limitBytes}, workingBytes: 80 * 2 ** 20, usedBytes: 170 * 2 ** 20 })
+  await Effect.runPromise(Effect.scoped(Effect.all([tuneV8, Effect.forkScoped(leaveRoomForBuffers(budget)), Effect.yieldNow])))
 `
 
 it("a small process optimises no WebAssembly, and lets its heap grow only as far as its budget has room", async () => {

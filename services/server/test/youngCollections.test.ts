@@ -1,9 +1,7 @@
 import { execFile } from "node:child_process"
 import process from "node:process"
 import { promisify } from "node:util"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it } from "vitest"
-import { startBroker } from "../src/Broker.js"
 
 /** Runs the body in a process of its own, with the built module, and returns the counts of its collections. */
 const collectionsOf = async (body: string) => {
@@ -12,7 +10,8 @@ const collectionsOf = async (body: string) => {
     import { setImmediate as nextTurn } from "node:timers/promises"
     import { getHeapStatistics } from "node:v8"
     import { measureMemory } from "node:vm"
-    import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+    import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
     import * as Effect from "effect/Effect"
     import { layer } from "${new URL("../dist/memory/youngCollections.js", import.meta.url)}"
     const counts = { young: 0, full: 0, forcedFull: 0, bufferMebibytesMax: 0 }
@@ -27,7 +26,7 @@ const collectionsOf = async (body: string) => {
     const receive = async (mebibytes, bytesPerTurn = 2 ** 19) => {
       observer.observe({ entryTypes: ["gc"] })
       for (let left = mebibytes * 2 ** 20; left > 0; left -= bytesPerTurn) {
-        processMemory.allocated(Buffer.allocUnsafeSlow(bytesPerTurn).length)
+        noteAllocated(Buffer.allocUnsafeSlow(bytesPerTurn).length)
         counts.bufferMebibytesMax = Math.max(counts.bufferMebibytesMax, getHeapStatistics().external_memory / 2 ** 20)
         await nextTurn()
       }
@@ -38,7 +37,8 @@ const collectionsOf = async (body: string) => {
       await receive(128)
       counts.young = counts.full = counts.bufferMebibytesMax = 0
     }
-    await Effect.runPromise(Effect.provide(Effect.promise(async () => { ${body} }), layer))
+    const budget = new Budget()
+await Effect.runPromise(Effect.promise(async () => { ${body} }).pipe(Effect.provide(layer), Effect.provideService(MemoryBudget, budget)))
     console.log(JSON.stringify(counts))
   `
   // How soon a background thread frees the dead buffers depends on the load of the machine.
@@ -55,7 +55,7 @@ it("a GiB of short-lived buffers causes no full collection, and few of them wait
 
 it("fewer of them wait in a process with a small budget", async () => {
   const { bufferMebibytesMax } = await collectionsOf(
-    "processMemory.workingBytes = 80 * 2 ** 20; await warmUp(); await receive(256)"
+    "budget.update({ workingBytes: 80 * 2 ** 20 }); await warmUp(); await receive(256)"
   )
   expect(bufferMebibytesMax).toBeLessThan(18)
 })
@@ -71,12 +71,8 @@ it("does not turn a full collection that runs in steps into one long pause", asy
   expect(forcedFull).toBe(0)
 })
 
-it("runs for as long as any embedded broker of the process does", async () => {
-  const start = () => startBroker({ listen: { "mqtt.tcp": 0 } })
-  const isRunning = () => Number.isFinite(processMemory.bytesUntilStep)
-  const [first, second] = [await start(), await start()]
-  await first.stop()
-  expect(isRunning()).toBe(true)
-  await second.stop()
-  expect(isRunning()).toBe(false)
+it("goes on when another broker of the process stops", async () => {
+  const inner = "await Effect.runPromise(Effect.provide(Effect.void, layer))"
+  const { bufferMebibytesMax } = await collectionsOf(`${inner}; await warmUp(); await receive(256)`)
+  expect(bufferMebibytesMax).toBeLessThan(32)
 })

@@ -8,12 +8,12 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { userOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DeviceReport } from "@effectmq/schemas/admin/Users"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/passwords/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/authentication/TenantPasswords"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import { audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
@@ -69,8 +69,8 @@ const showPolicy = handle(coreRoutes, "GET /password-policy", function* () {
 })
 
 /** A hash of a higher cost takes 32 or 64 MiB at once, which no relief can free. */
-const smallNodeCostMax = 14
-const smallNodeBelowBytes = 512 * 1024 * 1024
+const usualCostMax = 14
+const costlyHashBytes = 64 * 1024 * 1024
 
 const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request) {
   const tenantId = yield* tenant
@@ -79,9 +79,9 @@ const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request)
     const { revision = 0, value = {} } =
       Definitions.get((yield* Metadata).image(), passwordPolicies, tenantId, passwordPolicyName) ?? {}
     yield* checkIfMatch("the password policy", value)
-    const isRaised = (policy.hashCost ?? 0) > Math.max(smallNodeCostMax, value.hashCost ?? 0)
-    if (isRaised && processMemory.limitBytes < smallNodeBelowBytes)
-      return yield* badRequest(`a hash cost above ${smallNodeCostMax} needs a memory budget of 512 MiB for each process`)
+    const isRaised = (policy.hashCost ?? 0) > Math.max(usualCostMax, value.hashCost ?? 0)
+    if (isRaised && (yield* MemoryBudget).of.passwordHash.bytesMax < costlyHashBytes)
+      return yield* badRequest(`a hash cost above ${usualCostMax} needs a memory budget of 512 MiB for each process`)
     yield* Definitions.change(tenantId, [Definitions.put(passwordPolicies, passwordPolicyName, policy, revision)])
   })
   yield* readThenWrite(attempt)

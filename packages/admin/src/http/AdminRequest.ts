@@ -14,9 +14,10 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { CurrentSpan } from "@effectmq/metrics/tracing/Spans"
 import type { JsonLimits } from "@effectmq/schemas/limits/JsonLimits"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/audit/AuditActor"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -134,21 +135,31 @@ export interface BodyOptions {
 const adviceOf = (setting: string | undefined): string => (setting === undefined ? "" : `: see ${setting}`)
 
 /** The limit that applies on this node, and the setting that a refusal names. */
-const fitted = (max: number, setting: string | undefined, costBytes: number): readonly [number, string | undefined] => {
-  const fittingMax = fittedMax(max, costBytes)
+const fitted = (
+  budget: Budget,
+  max: number,
+  setting: string | undefined,
+  costBytes: number
+): readonly [number, string | undefined] => {
+  const fittingMax = fittedMax(budget, max, costBytes)
   return [fittingMax, fittingMax < max ? "node.memoryBytes" : setting]
 }
 
 /** The text of a body, or the refusal 413. `checkLength` refuses a body by its declared length, and does not read it. */
 export const limitedBody = (request: HttpServerRequest.HttpServerRequest, wantedBytesMax: number, wantedBy?: string) => {
-  // A limit without a setting is that of a publish.
-  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, wantedBy === undefined ? publishCostBytes : 8)
-  const tooLarge = () => {
-    const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
-    return new AdminError({ status: 413, error: "BodyTooLarge", message })
-  }
-  const checkLength = Number(request.headers["content-length"] ?? 0) > bytesMax ? Effect.failSync(tooLarge) : Effect.void
-  return { checkLength, text: Effect.andThen(checkLength, Effect.mapError(bodyText(request, bytesMax), tooLarge)) }
+  const checked = Effect.flatMap(MemoryBudget, (budget) => {
+    // A limit without a setting is that of a publish.
+    const [bytesMax, setting] = fitted(budget, wantedBytesMax, wantedBy, wantedBy === undefined ? publishCostBytes : 8)
+    const tooLarge = () => {
+      const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
+      return new AdminError({ status: 413, error: "BodyTooLarge", message })
+    }
+    return Number(request.headers["content-length"] ?? 0) > bytesMax
+      ? Effect.failSync(tooLarge)
+      : Effect.succeed({ bytesMax, tooLarge })
+  })
+  const text = Effect.flatMap(checked, ({ bytesMax, tooLarge }) => Effect.mapError(bodyText(request, bytesMax), tooLarge))
+  return { checkLength: Effect.asVoid(checked), text }
 }
 
 /** The JSON body; refused where it has a field too many. An absent body is an empty object. */
@@ -164,7 +175,7 @@ export const body = <A, I>(
 ): Effect.Effect<A, AdminError, HttpServerRequest.HttpServerRequest> =>
   Effect.gen(function* () {
     const text = yield* limitedBody(yield* HttpServerRequest.HttpServerRequest, bytesMax, setting).text
-    const [fittingMax, limitedBy] = fitted(valuesMax, setting, 256)
+    const [fittingMax, limitedBy] = fitted(yield* MemoryBudget, valuesMax, setting, 256)
     const limits = { ...bodyLimits, valuesMax: fittingMax }
     const content = yield* Effect.mapError(
       parseInSlices(text.trim() === "" ? "{}" : text, limits, hasBigInts ? parseWithBigInts : JSON.parse),
@@ -174,7 +185,7 @@ export const body = <A, I>(
         return fittingMax < valuesMax ? new AdminError({ status: 413, error: "BodyTooLarge", message }) : badRequest(message)
       }
     )
-    processMemory.allocated(text.length)
+    noteAllocated(text.length)
     return yield* decoded(schema, content, ignoresOthers)
   })
 

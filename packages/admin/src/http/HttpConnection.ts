@@ -1,24 +1,25 @@
 /**
- * Bounds the memory that the clients of all HTTP ports make the process hold. With an ample budget, nothing is bounded.
+ * Bounds the memory that the clients of all HTTP ports make the process hold.
  *
  * - The requests of one connection are answered one at a time, so it holds at most one response.
  * - Long bodies are read in turns. A turn lasts until the response, because handling a body takes several times its size.
  *   While memory is short, they are slowed like the input of the other protocols.
  * - Headers, short bodies and unsent responses share one limit. Above it, the connections that have been silent for longest are closed.
- *   A `MemoryBudget` would close the largest ones, so that many small stalled clients could lock out a larger request.
+ *   An `AccountPool` would close the largest ones, so that many small stalled clients could lock out a larger request.
  * - Memory pressure sheds stalled connections like the clients of other protocols, also below that limit.
  */
 import http, { type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 import { Server as TlsServer, TLSSocket } from "node:tls"
-import { intakeLine } from "@effectmq/network/pacing/IntakeLine"
-import { guaranteedBytes } from "@effectmq/network/budgets/MemoryBudget"
-import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
-import { addNewcomer, countHandshakes, systemBufferBytes } from "./newcomers.js"
+import { intakeLineOf } from "@effectmq/network/pacing/IntakeLine"
+import { guaranteedBytes } from "@effectmq/network/budgets/AccountPool"
+import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
 
-/** A sign-in is never longer, so only authenticated clients take turns. Node buffers about as much of a body that waits. */
-export const shortBodyBytesMax = 128 * 1024
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { type HttpHolder, type HttpMemory, httpMemoryOf, shortBodyBytesMax } from "./HttpMemory.js"
+import { countHandshakes, systemBufferBytes } from "./newcomers.js"
+
 /** A client that is silent for so long in its turn is disconnected, if others wait. */
 export const silentTurnMsMax = 5000
 /** The timeout of a request keeps running while its body is slowed. */
@@ -36,39 +37,6 @@ const idleParsersMax = 8
 const unlimited = Number.POSITIVE_INFINITY
 
 const connectionsBySocket = new WeakMap<Socket, HttpConnection>()
-/** The connections that hold more than is guaranteed, in the order of their latest activity. */
-const holders = new Set<HttpConnection>()
-let heldBytes = 0
-/** Node frees the unfinished headers of a closed connection only after this turn of the event loop, in which many more can arrive. */
-let closingBytes = 0
-let longBodyBytes = 0
-
-const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 4), processMemory.burstBytesMax)
-
-const longBodyBytesMax = (): number => processMemory.capped(unlimited, 1 / 16)
-/**
- * While memory is short, a further long body is refused before it has filled its buffers. If it displaced an older one instead, a flood would
- * leave so much garbage that the node would do little but collect it, and a probe would wait behind the flood.
- */
-const waitingBodiesMax = (): number =>
-  processMemory.isShort ? heldBytesMax() / 2 / (shortBodyBytesMax + systemBufferBytes) : unlimited
-const longBodies = new FairQueue({
-  runningMax: () => (longBodyBytes < longBodyBytesMax() ? unlimited : 0),
-  waiting: { max: waitingBodiesMax, refusal: () => undefined }
-})
-/** The last body that was admitted, if it exceeds the limit. It is read once it fits or the others hold little, so a body of any size gets its turn. */
-let nextBody: { readonly bytes: number; readonly begin: () => void } | undefined
-
-const beginNextBody = (): void => {
-  const bytesMax = longBodyBytesMax()
-  if (nextBody === undefined || longBodyBytes > Math.max(bytesMax, nextBody.bytes + bytesMax / 4)) return
-  const { begin } = nextBody
-  nextBody = undefined
-  begin()
-}
-
-/** What can be held without disconnecting a client: for an answer that may be shorter than was asked for. */
-export const freeHttpBytes = (): number => Math.max(0, heldBytesMax() - heldBytes)
 
 /** It is infinite for a body that is sent in chunks. */
 const bodyLengthOf = ({ headers }: IncomingMessage): number =>
@@ -78,8 +46,8 @@ const bodyLengthOf = ({ headers }: IncomingMessage): number =>
 const headBytesOf = ({ rawHeaders, url = "" }: IncomingMessage): number =>
   rawHeaders.reduce((sum, text) => sum + text.length + 4, url.length + 32)
 
-export class HttpConnection implements MemoryConsumer {
-  /** This connection's part of `heldBytes`. */
+export class HttpConnection implements HttpHolder {
+  /** This connection's part of `memory.requests`. */
   private bytes = 0
   /** The received bytes of a request whose headers Node has not finished parsing. */
   private headBytes = 0
@@ -99,6 +67,7 @@ export class HttpConnection implements MemoryConsumer {
   private readonly removeNewcomer: () => void
 
   constructor(
+    private readonly memory: HttpMemory,
     server: Server,
     private readonly socket: Socket,
     private readonly onEvicted: () => void
@@ -110,7 +79,7 @@ export class HttpConnection implements MemoryConsumer {
       return (event === "data" && socket.destroyed) || emit(event, ...values)
     }
     socket.once("close", () => this.release())
-    this.removeNewcomer = addNewcomer(server, { bytes: systemBufferBytes, evict: () => this.evict() })
+    this.removeNewcomer = memory.newcomers.add(server, { bytes: systemBufferBytes, evict: () => this.evict() })
     this.waitForIntake()
   }
 
@@ -119,14 +88,13 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   /** Passes the server's requests to `handler`. `onEvicted` is called for each connection that is closed to free memory. */
-  static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
-    if (server instanceof TlsServer) countHandshakes(server, onEvicted)
+  static serve(budget: Budget, server: Server, handler: RequestListener, onEvicted: () => void): void {
+    const memory = httpMemoryOf(budget)
+    if (server instanceof TlsServer) countHandshakes(memory.newcomers, server, onEvicted)
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
-      if (processMemory.isAmple) return
-      processMemory.consumers.add(holders)
       // Other runtimes may lack this function.
       http.setMaxIdleHTTPParsers?.(idleParsersMax)
-      connectionsBySocket.set(socket, new HttpConnection(server, socket, onEvicted))
+      connectionsBySocket.set(socket, new HttpConnection(memory, server, socket, onEvicted))
     })
     server.on("request", (request, response) => {
       const connection = HttpConnection.of(request.socket)
@@ -152,6 +120,9 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   private waitForTurn(request: IncomingMessage, bodyBytes: number, requester: Requester): void {
+    const { memory } = this
+    const { bodies, longBodies, requests } = memory
+    const intakeLine = intakeLineOf(memory.budget)
     let takenBytes = 0
     this.endTurn?.()
     request.pause()
@@ -174,7 +145,7 @@ export class HttpConnection implements MemoryConsumer {
       uncountedBytes = 0
     }
     // Half of the limit stays available for other requests.
-    this.isQueued = longBodies.waitingCount * shortBodyBytesMax < heldBytesMax() / 2
+    this.isQueued = longBodies.waitingCount * shortBodyBytesMax < requests.bytesMax / 2
     const begin = (): void => {
       this.isQueued = false
       // The silence starts anew.
@@ -182,7 +153,7 @@ export class HttpConnection implements MemoryConsumer {
       slowedUntilMs = performance.now() + slowedMsMax
       this.silence = setTimeout(() => {
         if (request.complete) return
-        if ((longBodies.waitingCount > 0 || nextBody !== undefined) && !this.isQueued) this.evict()
+        if ((longBodies.waitingCount > 0 || memory.nextBody !== undefined) && !this.isQueued) this.evict()
         else this.silence?.refresh()
       }, silentTurnMsMax).unref()
       request.on("data", slow).resume()
@@ -190,9 +161,9 @@ export class HttpConnection implements MemoryConsumer {
     const leave = longBodies.enter(requester, (isAdmitted) => {
       if (!isAdmitted) return this.evict()
       takenBytes = bodyBytes
-      longBodyBytes += bodyBytes
-      nextBody = { bytes: bodyBytes, begin }
-      beginNextBody()
+      bodies.take(bodyBytes)
+      memory.nextBody = { bytes: bodyBytes, begin }
+      memory.beginNextBody()
     })
     this.endTurn = () => {
       this.endTurn = undefined
@@ -201,9 +172,9 @@ export class HttpConnection implements MemoryConsumer {
       if (intakeLine.forget(sender)) request.resume()
       clearTimeout(this.silence)
       this.silence = undefined
-      longBodyBytes -= takenBytes
-      if (nextBody?.begin === begin) nextBody = undefined
-      beginNextBody()
+      bodies.release(takenBytes)
+      if (memory.nextBody?.begin === begin) memory.nextBody = undefined
+      memory.beginNextBody()
       leave()
     }
   }
@@ -226,13 +197,13 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   shed(): void {
-    if (this.socket.writableLength > 0) processMemory.sockets?.discardOutput(this.socket)
+    if (this.socket.writableLength > 0) this.memory.budget.clients.sockets?.discardOutput(this.socket)
     this.evict()
   }
 
   /** Counts the output that the socket has not sent yet. */
   noteWritten(): void {
-    processMemory.allocated(this.socket.writableLength)
+    noteAllocated(this.socket.writableLength)
     this.recount()
   }
 
@@ -241,21 +212,21 @@ export class HttpConnection implements MemoryConsumer {
    * While clients are slowed, a new connection with much input is therefore left unread until its turn, and costs nothing if it is closed first.
    */
   private waitForIntake(): void {
-    if (processMemory.intakeBytes === unlimited || this.socket instanceof TLSSocket) return
-    const bytes = processMemory.sockets?.inputBytesOf(this.socket) ?? 0
+    if (!this.memory.budget.intake.isLimited || this.socket instanceof TLSSocket) return
+    const bytes = this.memory.budget.clients.sockets?.inputBytesOf(this.socket) ?? 0
     if (bytes <= guaranteedBytes) return
     // A paused stream would still fill its buffer, so the handle itself must stop.
     const socket = this.socket as { _handle?: { readStart(): void; readStop(): void } | null }
     this.unread = { pause: () => socket._handle?.readStop(), resume: () => socket._handle?.readStart() }
-    intakeLine.received(this.unread, bytes)
+    intakeLineOf(this.memory.budget).received(this.unread, bytes)
   }
 
   private received(bytes: number): void {
-    processMemory.allocated(bytes)
+    noteAllocated(bytes)
     this.silence?.refresh()
     if (this.latest?.complete !== false) this.headBytes += bytes
     else if (bodyLengthOf(this.latest) === unlimited) this.trailerBytes += bytes
-    const isCrowdedOut = this.headBytes > guaranteedBytes && closingBytes > heldBytesMax() / 2
+    const isCrowdedOut = this.headBytes > guaranteedBytes && this.memory.closingBytes > this.memory.requests.bytesMax / 2
     if (isCrowdedOut && !this.socket.destroyed) this.evict()
     else this.recount()
   }
@@ -269,7 +240,7 @@ export class HttpConnection implements MemoryConsumer {
     this.headBytes = Math.max(0, this.headBytes - headBytes - bodyBytes)
     this.openBytes += bytes
     this.openCount++
-    processMemory.allocated(requestBytes)
+    noteAllocated(requestBytes)
     this.recount()
     if (this.socket.destroyed) return
     response.once("prefinish", () => {
@@ -289,15 +260,14 @@ export class HttpConnection implements MemoryConsumer {
     else handle()
   }
 
-  /** Closing a connection whose only request is being handled would free nothing. */
-  private get waitsForClient(): boolean {
+  get waitsForClient(): boolean {
     const waitsForBody = this.latest?.complete === false && !this.isQueued
     return this.headBytes > 0 || waitsForBody || this.openCount > 1 || this.socket.writableLength > 0
   }
 
   private recount(): void {
     if (this.socket.destroyed) return
-    const bytesMax = heldBytesMax()
+    const { bytesMax } = this.memory.requests
     this.trailerBytes = Math.min(this.trailerBytes, this.openCount * trailerBytesMax)
     // A response of any size can be sent, beside other requests.
     const unsentBytes = Math.min(this.socket.writableLength, Math.floor(bytesMax / 2))
@@ -306,31 +276,29 @@ export class HttpConnection implements MemoryConsumer {
     const bytes = this.headBytes + this.openBytes + trailerBytes + unsentBytes
     const hasGrown = bytes > this.bytes
     this.hold(bytes > guaranteedBytes ? bytes : 0)
-    if (!hasGrown || this.bytes === 0) return
-    for (const holder of holders) {
-      if (heldBytes <= bytesMax) return
-      if (holder.waitsForClient) holder.evict()
-    }
+    if (hasGrown && this.bytes > 0) this.memory.makeRoom()
   }
 
   private hold(bytes: number): void {
-    heldBytes += bytes - this.bytes
+    const { holders, requests } = this.memory
+    requests.take(bytes)
+    requests.release(this.bytes)
     this.bytes = bytes
     holders.delete(this)
     if (bytes > 0) holders.add(this)
   }
 
-  private evict(): void {
-    const { headBytes } = this
-    closingBytes += headBytes
-    this.socket.destroy().once("close", () => (closingBytes -= headBytes))
+  evict(): void {
+    const { headBytes, memory } = this
+    memory.closingBytes += headBytes
+    this.socket.destroy().once("close", () => (memory.closingBytes -= headBytes))
     this.release()
     this.onEvicted()
   }
 
   private release(): void {
     this.removeNewcomer()
-    if (this.unread !== undefined) intakeLine.forget(this.unread)
+    if (this.unread !== undefined) intakeLineOf(this.memory.budget).forget(this.unread)
     this.hold(0)
     this.endTurn?.()
   }

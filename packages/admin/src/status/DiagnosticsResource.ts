@@ -1,7 +1,6 @@
 /**
  * `GET /diagnostics`: the facts about this node and its machine that `effectmq doctor` checks. `OtherNodes` adds those of the other nodes.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { resolve } from "node:path"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
@@ -18,6 +17,7 @@ import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { version } from "@effectmq/schemas/Version"
 import { diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Struct from "effect/Struct"
@@ -79,7 +79,7 @@ export const handlers = [
     const allowing = [...tenantsById.keys()].filter(
       (id) => (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
     )
-    const { limitBytes: budgetBytes, usedBytes } = processMemory
+    const { limitBytes: budgetBytes, usedBytes } = (yield* MemoryBudget).measured
     const node: NodeDiagnostics = {
       nodeId: settings["node.id"],
       processOfNodeId: parentNodeOf(settings),

@@ -3,13 +3,13 @@
  */
 import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { AdminError, audited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
 import type { AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { AmqpServer } from "../AmqpServer.js"
@@ -67,7 +67,7 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
     const bytes = Buffer.from(payload, isText ? "utf8" : "base64")
     if (!isText && !isBase64Of(bytes, payload)) return yield* badRequest("the payload is not valid base64")
-    processMemory.allocated(bytes.length)
+    noteAllocated(bytes.length)
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
     return yield* attempt(() =>
       framedMessage(exchange, routingKey, written, bytes, {
@@ -85,7 +85,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const blocked = context.blockedBy()
   if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
   const original = yield* messageOf(given, context.nowMs())
-  processMemory.allocated(original.bodySize)
+  noteAllocated(original.bodySize)
   const exchange = yield* attempt(() => host.exchangeNamed(given.exchange))
   const own = { host, context, rights, exchange, message: original, tenant: tenantId, clientId, user }
   const denial = yield* attempt(() => denialOf(own))

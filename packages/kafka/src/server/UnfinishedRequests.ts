@@ -2,17 +2,17 @@
  * How much memory the requests take that are not whole yet, of all connections together.
  */
 import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
-import { MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
+import { AccountPool } from "@effectmq/network/budgets/AccountPool"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { RequestMemory } from "../codec/RequestFrames.js"
 import type { KafkaOptions } from "../options/KafkaOptions.js"
 
 export class UnfinishedRequests {
-  private readonly limit: MemoryBudget
+  private readonly limit: AccountPool
 
   constructor(options: Live<KafkaOptions>) {
-    this.limit = new MemoryBudget(() => options.current.unfinishedBytesMax)
+    this.limit = new AccountPool(() => options.current.unfinishedBytesMax)
   }
 
   /** A connection's share, for one request at a time. It also counts against the node's budget. */

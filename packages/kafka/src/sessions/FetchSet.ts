@@ -4,7 +4,7 @@
  *
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
-import type { MemoryAccount } from "@effectmq/network/budgets/MemoryBudget"
+import type { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Shard } from "@effectmq/storage/Shard"
 import { elementBytes, limits } from "../limits.js"

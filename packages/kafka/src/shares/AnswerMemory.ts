@@ -2,7 +2,7 @@
  * The memory that one ShareFetch takes from its connection's account, from its first read until its answer is complete.
  * A node with ample memory reserves nothing until memory is short.
  */
-import type { MemoryAccount } from "@effectmq/network/budgets/MemoryBudget"
+import type { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 const isUnbounded = (): boolean => processMemory.isAmple && !processMemory.isShort

@@ -7,7 +7,7 @@
 import type { SourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteCopied } from "@effectmq/runtime/memory/allocations"
 import type { Destinations } from "./Destinations.js"
 
 export type QoS = 0 | 1 | 2
@@ -154,7 +154,7 @@ export class Message {
     if (this.bytes.buffer.byteLength <= size * 2 + strayBytesMax) return this
     if (this.compacted === undefined) {
       const { topic, qos, retain, properties, publishedAtMs, expiresAtMs, publisher, origin } = this
-      processMemory.copied(size)
+      noteCopied(size)
       // Not from the pool, which would keep others' bytes alive in its turn.
       const bytes = Buffer.allocUnsafeSlow(size)
       this.bytes.copy(bytes, 0, this.payloadStart, this.payloadEnd)

@@ -10,7 +10,6 @@ import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8"
 import { measureMemory } from "node:vm"
 import { cachePeriodMs, emptyCaches, expireCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { collectionKindOf } from "@effectmq/runtime/memory/collectionKindOf"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Context from "effect/Context"
 
 export interface HeapUse {
@@ -121,14 +120,10 @@ const watchProcess = (): HeapWatchService => {
     const kinds = list.getEntries().map(collectionKindOf)
     if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
     watch.collected(measure())
-    processMemory.isHeapFull = watch.nearlyFull() !== undefined
   }).observe({ entryTypes: ["gc"] })
   return {
     ...watch,
-    nearlyFull: () =>
-      processMemory.refusesState
-        ? { liveBytes: processMemory.usedBytes, limitBytes: processMemory.limitBytes, isBudget: true }
-        : watch.nearlyFull(),
+
     expireCaches: () => {
       if (performance.now() - expiredAtMs < cachePeriodMs) return
       expiredAtMs = performance.now()

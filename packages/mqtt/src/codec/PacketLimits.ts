@@ -4,12 +4,12 @@
  * Counted is the buffer of each packet that came in pieces, once it is larger than `uncountedMax`: so much is every connection's
  * own, and a small packet gets through however many large ones others leave unfinished.
  */
-import { guaranteedBytes, MemoryAccount, MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
+import { guaranteedBytes, MemoryAccount, AccountPool } from "@effectmq/network/budgets/AccountPool"
 
 export class PacketLimits {
   /** The sum of `deferredBytes` over all parsers. */
   deferredBytes = 0
-  readonly unfinished = new MemoryBudget(() => this.unfinishedBytesMax)
+  readonly unfinished = new AccountPool(() => this.unfinishedBytesMax)
   /** For parsers that have no account of their own. */
   private readonly account = new MemoryAccount([this.unfinished])
 

@@ -2,7 +2,7 @@
  * A connection without a network: what the machine writes is gathered, and cut into packets by `mqtt-packet`.
  */
 import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
-import { MemoryAccount } from "@effectmq/network/budgets/MemoryBudget"
+import { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
 import type {
   CloseReason,
   Connection,

@@ -1,7 +1,8 @@
 /**
  * A connection's share of the node: work per turn of the event loop, and memory. The README of this package shows how a protocol uses it.
  */
-import type { MemoryAccount, MemoryBudget } from "./MemoryBudget.js"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import type { MemoryAccount, AccountPool } from "./AccountPool.js"
 
 /** One unit is the cheapest step that a client can multiply, such as one delivery in memory: about a quarter of a microsecond. */
 export const workUnitsPerTurn = 65_536
@@ -21,10 +22,12 @@ export interface ConnectionBudget {
 
   /** Memory is shared between tenants first. Set at login; empty before. */
   tenant: string
+  /** The budget of the node, from which a protocol takes its allowances. */
+  readonly node: Budget
   /** The connection's account with the node's memory budget. It closes with the connection. */
   readonly memory: MemoryAccount
   /** Opens a further account that also counts against a protocol's own limit. Call it once per connection. */
-  memoryWithin(limit: MemoryBudget): MemoryAccount
+  memoryWithin(limit: AccountPool): MemoryAccount
   /** Gives back bytes that were taken from `memory` for an answer, as the peer reads it. Call it after writing the answer. */
   giveWhenSent(bytes: number): void
   /**

@@ -4,9 +4,10 @@
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
 import { Duplex } from "node:stream"
 import { keepPart } from "@effectmq/runtime/memory/keepPart"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { perBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import type { Connection, ConnectionHandler } from "../connections/Connection.js"
-import { guaranteedBytes, MemoryAccount, MemoryBudget } from "../budgets/MemoryBudget.js"
+import { guaranteedBytes, MemoryAccount, AccountPool } from "../budgets/AccountPool.js"
 
 /** How every HTTP/2 connection begins. */
 export const http2Preface = "PRI "
@@ -40,13 +41,13 @@ export interface GrpcService {
 
 const prefixBytes = 5
 const streamsMax = 1024
-const windowBytesNow = (): number => processMemory.cappedIfScarce(4 * 1024 * 1024, 1 / 512)
+const windowBytesMax = 4 * 1024 * 1024
 const readPause = 1 << 15
 /** About what an open call takes beside its headers and messages. */
 export const callBytes = 8 * 1024
 
-/** The calls that were opened while memory was scarce. Long polls keep many open, so they do not count against `limits.memoryBytesMax`, which does not grow with the node. */
-const openCalls = new MemoryBudget(() => processMemory.capped(Number.POSITIVE_INFINITY, 1 / 4))
+/** The open calls. Long polls keep many open, so they do not count against `limits.memoryBytesMax`, which does not grow with the node. */
+const openCallsOf = perBudget(({ of: { grpcCalls } }) => new AccountPool(() => grpcCalls.bytesMax, grpcCalls))
 
 const sizeOf = (headers: IncomingHttpHeaders): number =>
   Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0)
@@ -86,7 +87,7 @@ class Call implements GrpcCall {
       this.refuse(grpcStatus.resourceExhausted, "no memory for the answer")
       return false
     }
-    processMemory.allocated(sizeBytes)
+    noteAllocated(sizeBytes)
     const framed = Buffer.allocUnsafe(sizeBytes)
     framed[0] = 0
     framed.writeUInt32BE(message.length, 1)
@@ -150,7 +151,7 @@ export class GrpcConnection implements ConnectionHandler {
     private readonly service: GrpcService
   ) {
     const { budget } = connection
-    this.calls = new MemoryAccount([openCalls], {
+    this.calls = new MemoryAccount([openCallsOf(budget.node)], {
       get tenant() {
         return budget.tenant
       },
@@ -168,7 +169,7 @@ export class GrpcConnection implements ConnectionHandler {
       }
     })
     this.pipe.on("error", () => undefined).on("close", () => connection.close("closed-by-broker"))
-    const windowBytes = windowBytesNow()
+    const windowBytes = budget.node.of.grpcWindow.capped(windowBytesMax)
     const settings = { maxConcurrentStreams: streamsMax, initialWindowSize: windowBytes }
     // Node's own limit, in megabytes, counts answers that wait to be sent. The memory budget is the real one.
     const server = createServer({ settings, maxSessionMemory: 1024 })
@@ -186,7 +187,7 @@ export class GrpcConnection implements ConnectionHandler {
 
   private open(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, memory: MemoryAccount): void {
     stream.on("error", () => undefined)
-    if (!processMemory.isScarce || this.charge(stream, sizeOf(headers))) new Call(stream, headers, this.service, memory)
+    if (this.charge(stream, sizeOf(headers))) new Call(stream, headers, this.service, memory)
     else {
       this.service.refused("no memory for another call")
       // This code tells the client that it may repeat the call (RFC 9113, section 8.7).
@@ -197,7 +198,7 @@ export class GrpcConnection implements ConnectionHandler {
   /** One call with short headers is free, so that idle connections cannot lock out other clients. Returns false if there is no room. */
   private charge(stream: ServerHttp2Stream, headerBytes: number): boolean {
     const bytes = callBytes + headerBytes
-    processMemory.allocated(bytes)
+    noteAllocated(bytes)
     if (this.hasFreeCall && headerBytes <= guaranteedBytes) {
       this.hasFreeCall = false
       stream.on("close", () => (this.hasFreeCall = true))

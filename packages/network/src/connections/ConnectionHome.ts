@@ -3,8 +3,11 @@
  *
  * One timer serves all connections: it calls `scan` every `scanIntervalMs`.
  */
-import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ClientRelief"
+import { type Budget, noBudget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import {
   type AnyTransportKind,
   type CloseReason,
@@ -14,12 +17,12 @@ import {
   transportKindOf
 } from "./Connection.js"
 import type { ConnectionOptions } from "./ConnectionOptions.js"
-import type { MemoryBudget } from "../budgets/MemoryBudget.js"
+import type { AccountPool } from "../budgets/AccountPool.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
 import { endInSteps } from "../pacing/endInSteps.js"
-import { intakeLine } from "../pacing/IntakeLine.js"
+import { type IntakeLine, intakeLineOf } from "../pacing/IntakeLine.js"
 import { InputLine } from "../pacing/InputLine.js"
 import { NewcomerTurns, waitsInLine } from "../pacing/NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
@@ -49,8 +52,6 @@ const answerTimeoutMs = 60_000
 
 const crowdedConnectionsMin = 512
 
-const slowedOutputBytes = 64 * 1024
-
 const expire = (connection: StreamConnection): void => {
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
   else if (!connection.isEstablished) connection.close("connect-timeout")
@@ -75,7 +76,11 @@ export class ConnectionHome implements ConnectionHost {
     expire,
     later: (task) => this.flush.later(task)
   })
-  readonly memoryBudgets: ReadonlyArray<MemoryBudget>
+  readonly memoryPools: ReadonlyArray<AccountPool>
+  /** Links between nodes have no budget, and are never slowed. */
+  readonly memoryBudget: Budget
+  private readonly intakeLine: IntakeLine
+  private readonly output: Allowance
   readonly input = new InputLine(
     (run) => this.flush.later(run),
     () => this.flush.work.nowMs()
@@ -98,10 +103,13 @@ export class ConnectionHome implements ConnectionHost {
     meters: MetersService,
     /** Told when a handler threw while it took a chunk; the connection is destroyed after it. */
     readonly onHandlerFault: (error: unknown, connection: StreamConnection) => void,
-    memory?: MemoryBudget
+    { memory, memoryBudget = noBudget }: { readonly memory?: AccountPool; readonly memoryBudget?: Budget } = {}
   ) {
     this.transport = transportKindOf(kind)
-    this.memoryBudgets = memory === undefined ? [] : [memory]
+    this.memoryPools = memory === undefined ? [] : [memory]
+    this.memoryBudget = memoryBudget
+    this.intakeLine = intakeLineOf(memoryBudget)
+    this.output = memoryBudget.of.connectionOutput
     this.outputBytesMax = options.outputBytesMax
     this.connectTimeoutMs = options.connectTimeoutMs
     const transport = { transport: kind }
@@ -118,45 +126,38 @@ export class ConnectionHome implements ConnectionHost {
 
   /** Unsent output above which a connection is saturated. While memory is short, a client that does not read gets little more. */
   get saturatedBytes(): number {
-    return this.isSlowed ? Math.min(this.highWaterMarkBytes, slowedOutputBytes) : this.highWaterMarkBytes
+    return this.output.capped(this.highWaterMarkBytes)
   }
 
   get lowWaterMarkBytes(): number {
-    return this.isSlowed ? Math.min(this.options.lowWaterMarkBytes, slowedOutputBytes / 4) : this.options.lowWaterMarkBytes
-  }
-
-  /** Links between nodes have no budget, and are never slowed. */
-  private get isSlowed(): boolean {
-    return processMemory.stage >= memoryStage.slowing && this.memoryBudgets.length > 0
+    return Math.min(this.options.lowWaterMarkBytes, this.output.bytesMax / 4)
   }
 
   /** For a socket that has just been accepted. */
   limitSystemBuffers(socket: object): void {
-    if (this.memoryBudgets.length > 0 && processMemory.sockets?.limitsAlways === true) processMemory.sockets.limitBuffers(socket)
+    this.memoryBudget.clients.sockets?.limitBuffers(socket)
   }
 
-  noteSending(connection: StreamConnection, carrier: Carrier<StreamConnection>, bytes: number): void {
+  noteSending(bytes: number): void {
     this.sentBytes.value += bytes
-    if (processMemory.sockets?.limitsAlways !== false || !this.isSlowed) return
-    const socket = carrier.systemSocket?.(connection)
-    if (socket !== undefined) processMemory.sockets.limitBuffers(socket)
   }
 
   /** While memory is short, the system must not keep the output that a client has not read. */
   beforeAbort(connection: StreamConnection, carrier: Carrier<StreamConnection>): void {
-    if (!processMemory.isShort || this.memoryBudgets.length === 0 || connection.bufferedBytes() === 0) return
+    const { clients, measured } = this.memoryBudget
+    if (measured.stage === memoryStage.normal || connection.bufferedBytes() === 0) return
     const socket = carrier.systemSocket?.(connection)
-    if (socket !== undefined) processMemory.sockets?.discardOutput(socket)
+    if (socket !== undefined) clients.sockets?.discardOutput(socket)
   }
 
   noteReceived(connection: StreamConnection, bytes: number): void {
     this.receivedBytes.value += bytes
-    processMemory.allocated(bytes)
-    if (processMemory.intakeBytes === Number.POSITIVE_INFINITY || this.memoryBudgets.length === 0) return
-    if (!intakeLine.received(connection, bytes)) return
-    if (connection.state === open) turnAwaySenders(this.connections, this.flush.work.nowMs())
+    noteAllocated(bytes)
+    const { intakeLine, memoryBudget } = this
+    if (!memoryBudget.intake.isLimited || !intakeLine.received(connection, bytes, connection.budget.tenant)) return
+    if (connection.state === open) turnAwaySenders(memoryBudget, this.connections, this.flush.work.nowMs())
     // A closing connection cannot be paused, and dropping its input would cause one garbage collection after another.
-    else if (isSpareLow() && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
+    else if (isSpareLow(memoryBudget) && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
   }
 
   /** The clients that may be shed to free memory. */
@@ -182,8 +183,8 @@ export class ConnectionHome implements ConnectionHost {
     certificate: PeerCertificate | undefined
   ): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
-    // A simulated node has no budget. If it were listed, it would stay in memory after it is killed.
-    if (Number.isFinite(processMemory.limitBytes) && this.memoryBudgets.length > 0) processMemory.consumers.add(this)
+    // `noBudget` outlives every node, so it must not keep a listener in memory.
+    if (this.memoryBudget !== noBudget) this.memoryBudget.clients.consumers.add(this)
     this.connections.add(connection)
     this.newestId = connection.id
     this.deadlines.watch(connection)
@@ -202,9 +203,9 @@ export class ConnectionHome implements ConnectionHost {
     this.deadlines.forget(connection)
     const counter = this.closedByReason.get(reason)
     if (counter !== undefined) counter.value += 1
-    if (connection.pauseBits !== 0) intakeLine.forget(connection)
+    if (connection.pauseBits !== 0) this.intakeLine.forget(connection)
     if (this.connections.size > 0) return
-    processMemory.consumers.delete(this)
+    this.memoryBudget.clients.consumers.delete(this)
     this.whenEmpty?.()
   }
 

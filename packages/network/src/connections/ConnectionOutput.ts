@@ -17,15 +17,15 @@ import { largeSlabBytes, newSlab, noSlab, releaseSlab, smallSlabBytes, takeLarge
 import { SlabWriter } from "./SlabWriter.js"
 import type { StreamBudget } from "./StreamBudget.js"
 
-/** The limits and counters that the output of a connection `C` needs from its listener. */
-export interface OutputHost<C> {
+/** The limits and counters that the output of a connection needs from its listener. */
+export interface OutputHost {
   readonly flush: TickFlush
   readonly isCrowded: boolean
   readonly outputBytesMax: number
   readonly highWaterMarkBytes: number
   readonly lowWaterMarkBytes: number
   readonly saturatedBytes: number
-  noteSending(connection: C, carrier: Carrier<C>, bytes: number): void
+  noteSending(bytes: number): void
 }
 
 /** Payloads from this size on are not copied by `writeShared`. */
@@ -59,7 +59,7 @@ export abstract class ConnectionOutput extends SlabWriter {
   protected tap: ((bytes: Buffer) => void) | undefined = undefined
 
   abstract readonly carrier: Carrier<ConnectionOutput>
-  abstract readonly home: OutputHost<ConnectionOutput>
+  abstract readonly home: OutputHost
   abstract readonly handler: Pick<ConnectionHandler, "onDrain">
   abstract destroy(reason: CloseReason): void
   /** Ends the carrier of a closing connection, unless output is still on its way. */
@@ -295,7 +295,7 @@ export abstract class ConnectionOutput extends SlabWriter {
   }
 
   private noteGiven(bytes: Buffer): void {
-    this.home.noteSending(this, this.carrier, bytes.length)
+    this.home.noteSending(bytes.length)
     this.sentBytes += bytes.length
     this.tap?.(bytes)
   }

@@ -4,9 +4,9 @@
  * Two sizes: a connection's first bytes in a tick go into a small slab, so that a fan-out to ten thousand readers does not take
  * a big one for each; who writes more is moved to a large one. An idle connection holds none. Free slabs are kept up to a bound.
  */
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { Buffer } from "node:buffer"
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 export const smallSlabBytes = 4 * 1024
 export const largeSlabBytes = 64 * 1024
@@ -33,7 +33,7 @@ export const noSlab: Buffer = Buffer.alloc(0)
 export const scrapSlab: Buffer = Buffer.allocUnsafeSlow(largeSlabBytes)
 
 export const newSlab = (bytes: number): Buffer => {
-  processMemory.allocated(bytes)
+  noteAllocated(bytes)
   return Buffer.allocUnsafeSlow(bytes)
 }
 

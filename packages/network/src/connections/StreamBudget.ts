@@ -4,10 +4,11 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
-import { type MemoryConsumer, type PausedInput, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { MemoryConsumer, PausedInput } from "@effectmq/runtime/memory/ClientRelief"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ConnectionHandler } from "./Connection.js"
 import { type ConnectionBudget, indirectWork } from "../budgets/ConnectionBudget.js"
-import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../budgets/MemoryBudget.js"
+import { MemoryAccount, type AccountPool, type MemoryHolder } from "../budgets/AccountPool.js"
 import { waitsForMemory } from "../pacing/IntakeLine.js"
 import type { HeldBack } from "../pacing/LargeTurns.js"
 import type { WorkTurns } from "../pacing/WorkTurns.js"
@@ -41,12 +42,12 @@ const crowdedUnitsMax = 4 * unitsPerCheck
 /** The most that one read from a socket returns. */
 const readBytesMax = 64 * 1024
 
-type Budgets = ReadonlyArray<MemoryBudget>
+type Budgets = ReadonlyArray<AccountPool>
 
-const latestByLimit = new WeakMap<MemoryBudget, { readonly outer: Budgets; readonly all: Budgets }>()
+const latestByLimit = new WeakMap<AccountPool, { readonly outer: Budgets; readonly all: Budgets }>()
 
 /** Returns `limit` and the `outer` budgets in one list, which successive connections share. */
-const budgetsWithin = (limit: MemoryBudget, outer: Budgets): Budgets => {
+const budgetsWithin = (limit: AccountPool, outer: Budgets): Budgets => {
   const latest = latestByLimit.get(limit)
   if (latest?.outer === outer) return latest.all
   const all = [limit].concat(outer)
@@ -77,7 +78,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
   constructor(
     private readonly connection: BudgetedConnection,
     private readonly turns: WorkTurns,
-    private readonly budgets: ReadonlyArray<MemoryBudget>
+    private readonly budgets: ReadonlyArray<AccountPool>,
+    readonly node: Budget = noBudget
   ) {
     this.memory = new MemoryAccount(budgets, this)
   }
@@ -139,7 +141,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     this.postponed.push(input)
   }
 
-  memoryWithin(limit: MemoryBudget): MemoryAccount {
+  memoryWithin(limit: AccountPool): MemoryAccount {
     const account = new MemoryAccount(budgetsWithin(limit, this.budgets), this)
     if (this.limited === undefined) this.limited = account
     else (this.furtherLimited ??= []).push(account)
@@ -186,7 +188,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     // A publisher that the broker is slowing cannot complete its request any sooner, so that request is not held against it.
     const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
     const requestBytes = isSlowed ? (connection.handler.transactionBytes?.() ?? 0) : accountBytes
-    const systemBytes = connection.saturated ? (processMemory.sockets?.outputBytesMax ?? 0) : 0
+    const systemBytes = connection.saturated ? (this.node.clients.sockets?.outputBytesMax ?? 0) : 0
     return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
   }
 
@@ -194,7 +196,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
   get unreadBytes(): number {
     const { connection } = this
     const socket = connection.carrier.systemSocket?.(connection)
-    const systemBytes = socket === undefined ? 0 : (processMemory.sockets?.inputBytesOf(socket) ?? 0)
+    const systemBytes = socket === undefined ? 0 : (this.node.clients.sockets?.inputBytesOf(socket) ?? 0)
     return systemBytes + (connection.carrier.unreadBytes?.(connection) ?? 0)
   }
 

@@ -6,8 +6,9 @@
  * A connection has no timers and no closures, because 16,000 idle ones must cost little more than their sockets.
  */
 import type { Buffer } from "node:buffer"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { indirectWork } from "../budgets/ConnectionBudget.js"
-import type { MemoryBudget } from "../budgets/MemoryBudget.js"
+import type { AccountPool } from "../budgets/AccountPool.js"
 import type { InputLine } from "../pacing/InputLine.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import type {
@@ -24,11 +25,12 @@ import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.j
 import { StreamBudget } from "./StreamBudget.js"
 
 /** The members of `ConnectionHome` that a connection and its carrier use. */
-export interface ConnectionHost extends OutputHost<StreamConnection> {
+export interface ConnectionHost extends OutputHost {
   readonly kind: AnyTransportKind
   readonly transport: TransportKind
   readonly input: InputLine
-  readonly memoryBudgets: ReadonlyArray<MemoryBudget>
+  readonly memoryPools: ReadonlyArray<AccountPool>
+  readonly memoryBudget: Budget
   readonly deadlines: Pick<ConnectionDeadlines<StreamConnection>, "watch">
   hasTurn(connection: StreamConnection): boolean
   noteReceived(connection: StreamConnection, bytes: number): void
@@ -95,7 +97,7 @@ export class StreamConnection extends ConnectionOutput implements Connection {
   }
 
   get budget(): StreamBudget {
-    return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryBudgets))
+    return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryPools, this.home.memoryBudget))
   }
 
   established(): void {

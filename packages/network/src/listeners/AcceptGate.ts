@@ -154,6 +154,13 @@ export class AcceptGate {
     }
   }
 
+  /** Ends an accepted socket if memory has run out while it waited for its handshake. Returns whether it did. */
+  refusesNow(arrival: Arrival): boolean {
+    const lacksMemory = this.admission.lacksMemory(this.arriving.size)
+    if (lacksMemory) this.refuse(arrival, "total-limit")
+    return lacksMemory
+  }
+
   /** The time in the node's own queue does not count towards the handshake timeout. */
   setQueued(arrival: Arrival, isQueued: boolean): void {
     arrival.isQueued = isQueued

@@ -1,7 +1,6 @@
 /**
  * Whether one more connection may come in: what is asked before anything is read from it.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits.js"
 import type { ConnectionRate } from "./ListenOptions.js"
 import { TokenBucket } from "../budgets/core/TokenBucket.js"
@@ -27,9 +26,15 @@ export class Admission {
   enter(nowMs: number): RefusalReason | undefined {
     if (this.closed) return "shutting-down"
     if (this.rate !== undefined && !this.rate.take(nowMs)) return "rate-limit"
-    const lacksMemory = processMemory.isExhausted && this.limits.memory !== undefined
-    if (lacksMemory && this.limits.connections() >= exhaustedConnectionsMax) return "total-limit"
+    if (this.lacksMemory(0)) return "total-limit"
     return this.limits.acquire() ? undefined : "total-limit"
+  }
+
+  /** Whether memory is used up, and more than a few connections are open beside the `ownCount` of the caller. */
+  lacksMemory(ownCount: number): boolean {
+    return (
+      this.limits.memoryBudget?.measured.isExhausted === true && this.limits.connections() - ownCount >= exhaustedConnectionsMax
+    )
   }
 
   /** Takes a place of the address, besides that of `enter`. */

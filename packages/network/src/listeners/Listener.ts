@@ -5,9 +5,9 @@
  * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type * as Context from "effect/Context"
 import { Meters } from "@effectmq/metrics/Meters"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
@@ -58,9 +58,6 @@ export interface BoundListener {
 /** About what a socket takes while it waits for its handshake. */
 const arrivalBytes = 4096
 
-const defaultHandshakesMax = (): number =>
-  processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / arrivalBytes)
-
 /** Whole milliseconds of a clock that does not jump. */
 const nowMs = (): number => Math.floor(performance.now())
 
@@ -104,7 +101,14 @@ const makeStages = (
   const inner = webSocket?.stage ?? carry
   const tls =
     (options.kind === "tls" || options.kind === "wss") && context !== undefined
-      ? new TlsStage(context, options.tls, options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs, inner, seeds)
+      ? new TlsStage(
+          context,
+          options.tls,
+          options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
+          inner,
+          seeds,
+          home.memoryBudget
+        )
       : undefined
   const placed: Stage = (socket, arrival) => {
     if (arrival.gate.place(arrival)) (tls?.stage ?? inner)(socket, arrival)
@@ -144,7 +148,7 @@ export const listen = (
       refusals,
       options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
       nowMs,
-      options.handshakesMax ?? defaultHandshakesMax()
+      options.handshakesMax ?? (limits.memoryBudget ?? noBudget).of.arrivals.countOf(arrivalBytes)
     )
     const home = new ConnectionHome(
       kind,
@@ -156,7 +160,7 @@ export const listen = (
         const detail = error instanceof Error ? (error.stack ?? error.message) : String(error)
         log("error", "a protocol handler threw; closing its connection", { address: connection.remoteAddress, detail })
       },
-      limits.memory
+      limits
     )
     const trust = certificates && new ClientTrust(certificates)
     const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds, trust))

@@ -2,7 +2,6 @@
  * Tells of refused connections without letting a flood of them flood the log: per reason one line in `quietMs`, which says
  * how many there were since the last.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits.js"
 
 export type LogLevel = "debug" | "warning" | "error"
@@ -43,7 +42,8 @@ export class RefusalLog {
     }
     this.unsaidByReason.set(reason, 0)
     this.quietUntilByReason.set(reason, nowMs + quietMs)
-    const cause = reason === "total-limit" && processMemory.isExhausted ? "the memory budget is used up" : detail
+    const isExhausted = this.limits.memoryBudget?.measured.isExhausted === true
+    const cause = reason === "total-limit" && isExhausted ? "the memory budget is used up" : detail
     const annotations = { listener: this.listener, reason, address, count, ...(cause === "" ? {} : { detail: cause }) }
     this.log(debugReasons.has(reason) ? "debug" : "warning", "connection refused", annotations)
   }

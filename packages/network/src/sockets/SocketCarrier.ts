@@ -41,9 +41,8 @@ export const socketCarrier: Carrier<StreamConnection> = {
     }
     connection.sentCallback ??= makeSentCallback(connection, socket)
     // The links between nodes have no budget. They are few, and must stay fast.
-    if (connection.transport === "tcp" || connection.home.memoryBudgets.length === 0)
-      socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
-    else writeInPieces(socket, isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    if (connection.transport === "tcp") socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    else writeInPieces(socket, isLikelyTaken ? noSlab : bytes, connection.sentCallback, connection.home.memoryBudget)
     socket.uncork()
     return socket.writableLength === 0
   },

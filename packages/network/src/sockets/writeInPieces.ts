@@ -1,19 +1,19 @@
 /**
  * Node encrypts a write whole, and keeps a buffer of that size for as long as the connection lasts. With large messages, a few hundred TLS
- * clients would fill a small node, so such a node writes to them in pieces.
+ * clients would fill a small node, so they are written to in pieces whose size follows the budget.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Duplex } from "node:stream"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
-/** Each piece takes a turn of the event loop. The smaller size is that of one TLS record. */
-const [usualPieceBytes, shortPieceBytes] = [64 * 1024, 16_000]
+/** The size of one TLS record. Each piece takes a turn of the event loop. */
+const pieceBytesMin = 16_000
 
 type Done = (error?: Error | null) => void
 
 /** Like `socket.write`. */
-export const writeInPieces = (socket: Duplex, bytes: Buffer, done: Done): void => {
-  const pieceBytes = processMemory.isShort ? shortPieceBytes : usualPieceBytes
-  if (bytes.length <= pieceBytes || !processMemory.isScarce || !("encrypted" in socket)) return void socket.write(bytes, done)
+export const writeInPieces = (socket: Duplex, bytes: Buffer, done: Done, budget: Budget): void => {
+  const pieceBytes = Math.max(pieceBytesMin, budget.of.tlsWrite.bytesMax)
+  if (bytes.length <= pieceBytes || !("encrypted" in socket)) return void socket.write(bytes, done)
   // A stream that has `_writev` would join the waiting pieces again.
   Object.assign(socket, { _writev: undefined })
   let at = 0

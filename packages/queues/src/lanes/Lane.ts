@@ -12,7 +12,7 @@ import { Entry, entryState } from "../delivery/Entry.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Returned } from "../core/Returned.js"
 import type { LaneStore, LaneStoreOwner, StoredMessage } from "../LaneStore.js"
-import type { MemoryBudget } from "../scheduling/MemoryBudget.js"
+import type { QueueMemory } from "../scheduling/QueueMemory.js"
 import { MessageSlab } from "../messages/MessageSlab.js"
 import type { Publisher } from "../Queue.js"
 import type { QueueSettings } from "../QueueSettings.js"
@@ -75,7 +75,7 @@ export class Lane implements LaneStoreOwner {
   constructor(
     readonly priority: number,
     private readonly owner: LaneOwner,
-    private readonly budget: MemoryBudget,
+    private readonly budget: QueueMemory,
     /** Nobody gets a message before it is durable. */
     private readonly isQuorum: boolean
   ) {}

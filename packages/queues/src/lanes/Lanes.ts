@@ -3,7 +3,7 @@
  */
 import type { Entry } from "../delivery/Entry.js"
 import { Lane, type LaneOwner } from "./Lane.js"
-import type { MemoryBudget } from "../scheduling/MemoryBudget.js"
+import type { QueueMemory } from "../scheduling/QueueMemory.js"
 import type { QueueDeclaration } from "../Queue.js"
 import { queueChanges } from "../scheduling/QueueChanges.js"
 import type { QueueMessage } from "../messages/QueueMessage.js"
@@ -23,7 +23,7 @@ export abstract class Lanes implements LaneOwner {
 
   constructor(
     readonly declaration: QueueDeclaration,
-    protected readonly budget: MemoryBudget,
+    protected readonly budget: QueueMemory,
     protected readonly storage: QueueStorage
   ) {
     this.settings = declaration.settings

@@ -3,8 +3,8 @@
  *
  * Only its `format` gives the ranges a meaning. What every queue needs of them (persistent, priority, expiration) was read on arrival.
  */
+import { noteCopied } from "@effectmq/runtime/memory/allocations"
 import type { SourceId } from "@effectmq/eventsource/deduplication/SourceId"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 
 /** Of a framed message: the bytes of its frames before the properties, and behind the body. */
@@ -67,7 +67,7 @@ export class QueueMessage {
   compact(): QueueMessage {
     const size = this.propertiesEnd - this.propertiesStart + this.bodyEnd - this.bodyStart
     if (this.bytes.buffer.byteLength <= size * 2 + strayBytesMax) return this
-    if (this.compacted === undefined) processMemory.copied(size)
+    if (this.compacted === undefined) noteCopied(size)
     this.compacted ??= this.isFramed ? this.copyFrames() : this.withProperties(this.properties, this.exchange, this.routingKey)
     return this.compacted
   }

@@ -18,10 +18,11 @@ import {
   unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteCopied } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import { noRoom } from "./noRoom.js"
 import { isIntakeLimited } from "./pacedRead.js"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type ConsumerPorts, endsOnly } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "./deadLetterIdOf.js"
@@ -260,7 +261,7 @@ export class SharedReader {
             const packed = packRecord(record)
             harvest.deliveries.push({ receipt: { partition, offset, deliveryCount, life: this.life }, record: packed })
             harvest.sizeBytes += packed.length
-            processMemory.copied(packed.length)
+            noteCopied(packed.length)
           }
         }
         const isFull = harvest.deliveries.length >= call.countMax || harvest.sizeBytes >= answerBytesMax

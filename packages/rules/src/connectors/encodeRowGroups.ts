@@ -2,8 +2,9 @@
  * How Parquet and Iceberg connectors cut their records into files and row groups.
  */
 import type { ExportError, FileEncoder } from "@effectmq/export/FileEncoder"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decodedSizeOf } from "@effectmq/topics/TopicReader"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import type { LogRecord } from "../Connector.js"
 
@@ -26,6 +27,6 @@ export const encodeRowGroups = (encoder: FileEncoder, records: ReadonlyArray<Log
       bytes = 0
     }
     const file = Buffer.concat([...parts, yield* encoder.end])
-    processMemory.allocated(file.length)
+    noteAllocated(file.length)
     return file
   })

@@ -2,6 +2,7 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import { copiesOfRecords } from "../memory/BatchRoom.js"
 import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "../Connector.js"
@@ -50,7 +51,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
         : (some, request) => withCopyRoom(job, valueBytesOf(some), request),
     send: (some, outcomes) => {
       // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
-      if (hasSent) processMemory.allocated(copiesOfRecords * valueBytesOf(some))
+      if (hasSent) noteAllocated(copiesOfRecords * valueBytesOf(some))
       hasSent = true
       return sink.send({ ...batch, records: some }, outcomes)
     },

@@ -10,6 +10,7 @@
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import { SpareShare } from "./SpareShare.js"
 
@@ -173,7 +174,7 @@ export class BatchRoom {
       if (this.givenBackBytes > 0) return false
     }
     this.resize(copiesOfRecords * recordBytes + bufferBytes, bufferBytes)
-    processMemory.allocated(copiesOfRecords * recordBytes)
+    noteAllocated(copiesOfRecords * recordBytes)
     admitWaiting()
     return true
   }

@@ -2,6 +2,7 @@
  * The memory that the decoded values of one payload may take on a small node. One byte of a payload can become an object of a hundred.
  */
 import { processMemory } from "./ProcessMemory.js"
+import { noteAllocated } from "./allocations.js"
 
 /** About what V8 needs. Every value has a slot in its array or object, and the other figures are in addition to that. A list grows in steps. */
 export const valueBytes = { slot: 16, string: 24, object: 64, buffer: 112, logical: 160, list: 176 } as const
@@ -54,7 +55,7 @@ export class DecodingRoom {
   take(bytes: number): void {
     if ((this.leftBytes -= bytes) < 0) this.refuse("the payload holds too many values for this node: see node.memoryBytes")
     DecodingRoom.totalBytes += bytes
-    processMemory.allocated(bytes)
+    noteAllocated(bytes)
   }
 
   /** Call it before the text is parsed, because `JSON.parse` cannot be stopped. `isExact` is for the parsers of `ExactJson`. */

@@ -1,7 +1,9 @@
 /**
  * Counts requests that wait for data, such as long polls. Their objects are in no account of bytes, and a client can send thousands at once.
  */
-import { memoryStage, processMemory } from "./ProcessMemory.js"
+import { memoryStage } from "./MemoryBudget.js"
+import { processMemory } from "./ProcessMemory.js"
+import { noteAllocated } from "./allocations.js"
 
 /** About what the fibers of one call take, if it goes to another node. */
 export const waitingCallBytes = 12 * 1024
@@ -19,7 +21,7 @@ export class WaitingRequests {
   add(bytes: number): () => void {
     let heldBytes = bytes
     this.bytes += bytes
-    processMemory.allocated(bytes)
+    noteAllocated(bytes)
     return () => {
       this.bytes -= heldBytes
       heldBytes = 0

@@ -5,8 +5,9 @@
  * A frame is free when its request has let go of it (`leaveFrame`) and every batch that was lent has come back. If a batch does not come
  * back, the frame is left to the garbage collector.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { lend } from "./LentBatch.js"
 import type { Shard } from "../Shard.js"
 
@@ -58,7 +59,7 @@ const take = (length: number): Frame => {
   const size = sizeFor(length)
   let frame = freeBySize.get(size)?.pop()
   if (frame === undefined) {
-    processMemory.allocated(size)
+    noteAllocated(size)
     frame = new Frame(Buffer.allocUnsafeSlow(size))
     Object.defineProperty(frame.memory.buffer, owner, { value: frame })
   } else {

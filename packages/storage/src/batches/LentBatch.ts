@@ -5,7 +5,7 @@
  * The appender calls `lend`. An engine calls `giveBack` once it has written a batch and no longer needs it. A reader may hold a batch for any
  * time, so an engine either hands out a copy (`copyLent`) or calls `keep`. A batch that is never given back is left to the collector.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 
 const returned = Symbol("returned")
 
@@ -24,7 +24,7 @@ const isLent = (batch: LentBatch): boolean => batch[returned] !== undefined
 export const copyLent = (batches: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> => {
   if (!batches.some(isLent)) return batches
   const copy = Buffer.concat(batches)
-  processMemory.allocated(copy.length)
+  noteAllocated(copy.length)
   let at = 0
   return batches.map(({ length }) => copy.subarray(at, (at += length)))
 }

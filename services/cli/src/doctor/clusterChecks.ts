@@ -29,7 +29,7 @@ const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Fin
 
 export const health: Check = {
   passed: ({ nodes }) =>
-    `${nodes.length === 1 ? "The node responds" : `All ${nodes.length} nodes respond`} and no alarm is active.`,
+    `${nodes.length === 1 ? "The node responds" : `All ${nodes.length} nodes respond`} and no alarm about health is active.`,
   notes: ({ waitingJobs = [] }) =>
     waitingJobs.length === 0
       ? []

@@ -2,21 +2,19 @@
  * Chooses the size of a broker's heap. Node gives a process half of the memory, but at most 2 GiB, or 4 GiB on a large machine. A broker gets
  * half of the memory without that cap. The other half is for buffers, sockets and the page cache.
  *
- * Node reads these sizes only as it starts, so the entry script asks this module first. It must not import anything but Node's own modules.
+ * Node reads these sizes only as it starts, so the entry script asks this module first. It must not load the broker's code.
  */
-import { totalmem } from "node:os"
+
 import process from "node:process"
+import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
 
 const mebibyte = 1024 * 1024
 const gibibyte = 1024 * mebibyte
 
-/** The limit of the container, or else the memory of the machine. */
-export const availableMemoryBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
-
 const setsHeapLimit = (options: string): boolean => /--max[-_](old[-_]space|heap)[-_]size/.test(options)
 
 /** The flag for each of so many processes. It is empty if the user's options set a limit, or if Node's own limit is at least as high. */
-export const heapFlag = (userOptions: string, processes = 1, memoryBytes = availableMemoryBytes()): string => {
+export const heapFlag = (userOptions: string, processes = 1, memoryBytes = machineBytes()): string => {
   const bytes = memoryBytes / 2 / processes
   const nodesCapBytes = (memoryBytes >= 15 * gibibyte ? 4 : 2) * gibibyte
   return setsHeapLimit(userOptions) || bytes <= nodesCapBytes ? "" : `--max-old-space-size=${Math.floor(bytes / mebibyte)}`
@@ -30,7 +28,7 @@ const youngFlag = (userOptions: string, memoryBytes: number): string =>
   /--(min|max)[-_]semi[-_]space[-_]size/.test(userOptions) || memoryBytes < 2 * gibibyte ? "" : "--min-semi-space-size=4"
 
 /** The arguments that Node needs for `effectmq start`, apart from those that the user's options replace. */
-export const startFlags = (userOptions: string, memoryBytes = availableMemoryBytes()): Array<string> =>
+export const startFlags = (userOptions: string, memoryBytes = machineBytes()): Array<string> =>
   [heapFlag(userOptions, 1, memoryBytes), youngFlag(userOptions, memoryBytes)].filter((flag) => flag !== "")
 
 /** Node's arguments for processes that share the machine. They must not inherit the limit that was chosen for a single process. */
@@ -38,7 +36,7 @@ export const sharedExecArgv = (
   execArgv: ReadonlyArray<string>,
   nodeOptions: string,
   processes: number,
-  memoryBytes = availableMemoryBytes()
+  memoryBytes = machineBytes()
 ): Array<string> => {
   const given = execArgv.filter((flag) => flag !== heapFlag(nodeOptions, 1, memoryBytes))
   const options = [nodeOptions, ...given].join(" ")
@@ -49,10 +47,7 @@ export const sharedExecArgv = (
  * Variables that make the GNU C library give freed memory back to the system. By default it keeps up to 64 MiB for each thread once it has
  * seen a large buffer, such as that of a password hash. Reusing that memory saves page faults, so a process with ample memory keeps the default.
  */
-export const allocatorVariables = (
-  environment: NodeJS.ProcessEnv,
-  memoryBytes = availableMemoryBytes()
-): Record<string, string> => {
+export const allocatorVariables = (environment: NodeJS.ProcessEnv, memoryBytes = machineBytes()): Record<string, string> => {
   const isChosen = Object.keys(environment).some((name) => name.startsWith("MALLOC_") && name.endsWith("_THRESHOLD_"))
   if (isChosen || process.platform !== "linux" || memoryBytes > 2 * gibibyte) return {}
   // A freed buffer below the threshold stays with the process while a live one lies above it. Each larger one takes one of the 65,530
@@ -62,7 +57,7 @@ export const allocatorVariables = (
 }
 
 /** The variables that a broker's process needs, apart from those that the user has set. With six threads, three reads can run at once. */
-export const startVariables = (environment: NodeJS.ProcessEnv, memoryBytes = availableMemoryBytes()): Record<string, string> => ({
+export const startVariables = (environment: NodeJS.ProcessEnv, memoryBytes = machineBytes()): Record<string, string> => ({
   ...(environment["UV_THREADPOOL_SIZE"] === undefined && { UV_THREADPOOL_SIZE: "6" }),
   ...allocatorVariables(environment, memoryBytes)
 })

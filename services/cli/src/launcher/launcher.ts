@@ -6,7 +6,8 @@
  */
 import { constants } from "node:os"
 import process from "node:process"
-import { startVariables, availableMemoryBytes, heapFlag, startFlags } from "./heapFlag.js"
+import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
+import { startVariables, heapFlag, startFlags } from "./heapFlag.js"
 import { hasLifeline, isWindows, spawnWithLifeline, watchLifeline } from "./lifeline.js"
 
 /** The signals that the broker handles, and those that ask Node for a debugger, a report or a core dump. */
@@ -43,7 +44,7 @@ const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
 }
 
 /** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
-export const launch = (memoryBytes = availableMemoryBytes()): "broker" | "parent" => {
+export const launch = (memoryBytes = machineBytes()): "broker" | "parent" => {
   const words = process.argv.slice(2).join(" ")
   // An IPC channel, the pipe of a lifeline or another inherited descriptor would not reach the new process.
   const needsDescriptors = process.send !== undefined || hasLifeline() || namesDescriptor(words)

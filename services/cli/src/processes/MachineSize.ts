@@ -3,6 +3,6 @@
  */
 import { availableParallelism } from "node:os"
 import type { MachineSize } from "@effectmq/server/processes/ProcessPart"
-import { availableMemoryBytes } from "../launcher/heapFlag.js"
+import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
 
-export const machineSize = (): MachineSize => ({ cores: availableParallelism(), memoryBytes: availableMemoryBytes() })
+export const machineSize = (): MachineSize => ({ cores: availableParallelism(), memoryBytes: machineBytes() })

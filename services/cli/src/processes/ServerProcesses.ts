@@ -12,9 +12,10 @@ import { randomBytes } from "node:crypto"
 import { createServer } from "node:net"
 import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/processes/ProcessPart"
+import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "../CliFailure.js"
-import { startVariables, availableMemoryBytes, sharedExecArgv } from "../launcher/heapFlag.js"
+import { startVariables, sharedExecArgv } from "../launcher/heapFlag.js"
 import { isWindows } from "../launcher/lifeline.js"
 import { stopChildren } from "./stopChildren.js"
 import { portClaims } from "./PortClaims.js"
@@ -93,7 +94,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
         if (isStopping) return
         const beganMs = performance.now()
         const worker = cluster.fork({
-          ...startVariables(process.env, availableMemoryBytes() / count),
+          ...startVariables(process.env, machineBytes() / count),
           [variable]: JSON.stringify(part)
         })
         workers.set(part.index, worker)

@@ -24,17 +24,18 @@ import { longestJobStep } from "@effectmq/metrics/process/ProcessMeters"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { JobStep } from "@effectmq/runtime/scheduler/Scheduler"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import type { TenantHolding } from "@effectmq/runtime/memory/TenantMemory"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
-import { reliefMarkBytes } from "../memory/memoryBudget.js"
+import { holdingText } from "../memory/tenantMemory.js"
 import { markPercent } from "../memory/MemoryPressure.js"
-import { machineBytes } from "../memory/processProbe.js"
 
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {
@@ -52,6 +53,7 @@ export interface AlarmSources {
   delayedBytes(): number
   residentBytes(): number
   readonly machineBytes: number
+  largestTenant?(): TenantHolding | undefined
   /** Whether a memory budget is in force. From its mark on, the alarm is raised only as the last stage of the relief. */
   readonly hasBudget?: boolean
   /** undefined unless the heap is nearly full. */
@@ -154,7 +156,9 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       name: memoryHigh,
       check: (raised) => {
         const heap = sources.fullHeap()
-        return heap === undefined ? residentProblem(raised) : heapProblem(heap)
+        const problem = heap === undefined ? residentProblem(raised) : heapProblem(heap)
+        const largest = sources.largestTenant?.()
+        return problem === undefined || largest === undefined ? problem : `${problem}; ${holdingText(largest)}`
       }
     },
     nearLimit("connections-near-limit", "limits.connectionsMax", "connections", sources.connections),
@@ -199,8 +203,10 @@ export const layer = (
       // The rest of the heap can fill up before the next periodic check.
       const stopWatching = heap.onNearlyFull((use) => run(alarms.raise(memoryHigh, heapProblem(use))))
       yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
-      const hasBudget = processMemory.limitBytes !== Number.POSITIVE_INFINITY
-      const limitBytes = hasBudget ? processMemory.limitBytes : machineBytes()
+      const budget = yield* MemoryBudget
+      const hasBudget = Number.isFinite(budget.measured.limitBytes)
+      const wholeBytes = machineBytes()
+      const limitBytes = () => (hasBudget ? budget.measured.limitBytes : wholeBytes)
       const rules = alarmRules(live, {
         storageError: () => faultOf(false),
         sharedStoreError: () => faultOf(true),
@@ -214,8 +220,11 @@ export const layer = (
         retainedBytes: () => largest((space) => space.retained.bytes),
         delayedMessages: () => largest((space) => space.delayed.count),
         delayedBytes: () => largest((space) => space.delayed.bytes),
-        residentBytes: () => (hasBudget ? processMemory.usedBytes : process.memoryUsage.rss()),
-        machineBytes: limitBytes,
+        residentBytes: () => (hasBudget ? budget.measured.usedBytes : process.memoryUsage.rss()),
+        get machineBytes() {
+          return limitBytes()
+        },
+        largestTenant: () => budget.tenants.largest,
         hasBudget,
         fullHeap: () => heap.nearlyFull(),
         relieveMemory: () => heap.relieve(),
@@ -224,7 +233,7 @@ export const layer = (
         walSyncs: () => meters.summary("effectmq_wal_sync_seconds") ?? noSyncs
       })
       meters.gauge("effectmq_memory_alarm_threshold_bytes", "Used memory at which the alarm memory-high is raised", () =>
-        Math.floor(Math.min((live.current["alarms.memoryPercent"] / 100) * limitBytes, reliefMarkBytes() ?? limitBytes))
+        Math.floor(Math.min((live.current["alarms.memoryPercent"] / 100) * limitBytes(), budget.measured.markBytes))
       )
       yield* Effect.forEach(rules, (rule) => alarms.watch(rule), { discard: true })
     })

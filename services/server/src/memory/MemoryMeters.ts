@@ -12,6 +12,9 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
+/** The typical sizes of an MQTT session and of a subscription without its filter. */
+export const [sessionBytes, subscriptionBytes] = [950, 330]
+
 export const failoverGauge = "effectmq_memory_failover_bytes"
 
 /**
@@ -40,8 +43,8 @@ export const layer = (nodeId: number): Layer.Layer<never, never, Meters | Metada
       const estimates: Record<MemoryPart, () => number> = {
         connections: () => 2400 * gauge("connections") + 1000 * gauge("amqp_channels") + gauge("connections_memory_bytes"),
         sessions: () =>
-          950 * gauge("mqtt_sessions") +
-          330 * gauge("messaging_subscriptions") +
+          sessionBytes * gauge("mqtt_sessions") +
+          subscriptionBytes * gauge("messaging_subscriptions") +
           gauge("messaging_subscription_filter_bytes") +
           gauge("messaging_retained_bytes") +
           gauge("messaging_delayed_bytes"),

@@ -7,7 +7,7 @@
  * | the ceiling | live data and garbage together stay below it |
  * | the limit | the rest above the ceiling is for the program's code, the sockets and the allocator's waste |
  */
-import { type MemoryStage, memoryStage } from "@effectmq/runtime/memory/ProcessMemory"
+import { memoryStage, type MemoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 
 const mebibyte = 1024 * 1024
 

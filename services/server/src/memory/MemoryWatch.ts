@@ -4,7 +4,10 @@
  * The whole process is measured, so a part that counts nothing itself is covered too.
  */
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
-import { type MemoryConsumer, type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ClientRelief"
+import { type Budget, memoryStage, type MemoryStage, unmeasured } from "@effectmq/runtime/memory/MemoryBudget"
+import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import { MemoryPressure } from "./MemoryPressure.js"
 import { PausedSenders } from "./PausedSenders.js"
 import { type Holding, largestOf, StalledConsumers } from "./StalledConsumers.js"
@@ -19,6 +22,7 @@ export interface MemoryProbe {
   socketBytes?(): number | undefined
   /** The memory of the state that moves to another node if this one fails. */
   movableBytes?(): number
+  isHeapFull?(): boolean
   nowMs(): number
 }
 
@@ -32,6 +36,7 @@ export const busyTickMs = 100
 const quietTickMs = 1000
 const surveyMs = 500
 const estimateMs = 20
+const tenantSurveyMs = 50
 /** A paused sender may wait so long for memory, unless that is exhausted. */
 const pauseMsMax = 10_000
 /** Clients and connectors make some progress even if they are not the ones that cause the collections. */
@@ -46,6 +51,9 @@ export class MemoryWatch {
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
+  private tenantsSurveyedAtMs = Number.NEGATIVE_INFINITY
+  private lacksFailoverRoom = false
+  private spareBytes = Number.POSITIVE_INFINITY
   private refilledAtMs = Number.NEGATIVE_INFINITY
   private backgroundRefilledAtMs = Number.NEGATIVE_INFINITY
   private socketBytes = 0
@@ -57,6 +65,7 @@ export class MemoryWatch {
   private timer: ReturnType<typeof setTimeout> | undefined
 
   constructor(
+    private readonly budget: Budget,
     limitBytes: number,
     percent: number,
     private readonly probe: MemoryProbe,
@@ -64,22 +73,26 @@ export class MemoryWatch {
   ) {
     this.pressure = new MemoryPressure(limitBytes, percent)
     this.canTrim = probe.trim !== undefined
-    Object.assign(processMemory, {
-      limitBytes,
-      workingBytes: this.pressure.workingBytes,
-      check: this.check,
-      noteShed: this.noteShed
-    })
+    budget.update({ limitBytes, workingBytes: this.pressure.workingBytes })
+    budget.clients.noteShed = this.noteShed
     this.tick()
   }
 
+  /** Another watch may take over the budget as it is. */
   stop(): void {
     clearTimeout(this.timer)
-    const none = Number.POSITIVE_INFINITY
-    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none, spareBytes: none })
-    Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false, lacksFailoverRoom: false })
-    processMemory.refillBackground(none)
-    this.refill(none)
+    stopWatchingAllocations(this.check)
+  }
+
+  /** Ends the relief for good, so that nothing waits for memory while the node stops. */
+  end(): void {
+    const { budget } = this
+    this.stop()
+    budget.update(unmeasured)
+    takeThreadSharesFrom(budget)
+    budget.background.renew(Number.POSITIVE_INFINITY)
+    budget.intake.renew(Number.POSITIVE_INFINITY)
+    budget.wake()
   }
 
   /**
@@ -95,14 +108,14 @@ export class MemoryWatch {
     const { slackBytes, watchedBytes } = pressure
     const own = probe.measure(watchedBytes + slackBytes - this.socketBytes)
     const [residentBytes, usedBytes] = [own.residentBytes + this.socketBytes, own.usedBytes + this.socketBytes]
-    processMemory.spareBytes = pressure.burstTopBytes - residentBytes
+    this.spareBytes = pressure.burstTopBytes - residentBytes
     const countsResident = this.canTrim && residentBytes - slackBytes >= watchedBytes
     const nativeBytes = countsResident ? Math.max(0, residentBytes - slackBytes - usedBytes) : 0
     return { nativeBytes, residentBytes, usedBytes: usedBytes + nativeBytes }
   }
 
   private measure(): void {
-    const { pressure, probe } = this
+    const { budget, pressure, probe } = this
     const { residentBytes, usedBytes } = this.sample()
     const beganMs = probe.nowMs()
     this.collectedSocketBytes = Math.min(this.collectedSocketBytes, this.socketBytes)
@@ -113,28 +126,45 @@ export class MemoryWatch {
       pressure.collected({ ...after, liveBytes: after.usedBytes, tookMs: nowMs - beganMs }, nowMs)
       this.collectedSocketBytes = this.socketBytes
       this.needsRelief = pressure.excessBytes > 0
-      if (pressure.needsRest(nowMs) && processMemory.isScarce) processMemory.backgroundBytes = 0
+      if (pressure.needsRest(nowMs)) budget.background.lower(0)
     }
     const isLow = usedBytes < pressure.watchedBytes
-    this.isQuiet = isLow && pressure.stage === memoryStage.normal && processMemory.spareBytes > pressure.slackBytes
-    processMemory.usedBytes = isLow ? usedBytes : pressure.liveBytes
-    processMemory.stage = pressure.stage
-    processMemory.isExhausted = pressure.isExhausted
+    this.isQuiet = isLow && pressure.stage === memoryStage.normal && this.spareBytes > pressure.slackBytes
+
     if (probe.movableBytes !== undefined && beganMs - this.estimatedAtMs >= estimateMs) {
       this.estimatedAtMs = beganMs
       // One node may have to take over all the shard groups of another.
-      processMemory.lacksFailoverRoom = probe.movableBytes() >= pressure.workingBytes / 2
+      this.lacksFailoverRoom = probe.movableBytes() >= budget.of.failover.bytesMax
+    }
+    const { isExhausted, markBytes, stage } = pressure
+    const { lacksFailoverRoom, spareBytes } = this
+    const isHeapFull = probe.isHeapFull?.() === true
+    budget.update({
+      usedBytes: isLow ? usedBytes : pressure.liveBytes,
+      markBytes,
+      spareBytes,
+      stage,
+      isExhausted,
+      lacksFailoverRoom,
+      isHeapFull
+    })
+    takeThreadSharesFrom(budget)
+    // A survey visits every tenant, so a node with much free memory makes none.
+    const mayBeCrowded = usedBytes >= budget.of.tenants.bytesMax / 2 || isHeapFull || budget.tenants.largest !== undefined
+    if (mayBeCrowded && beganMs - this.tenantsSurveyedAtMs >= tenantSurveyMs) {
+      this.tenantsSurveyedAtMs = beganMs
+      budget.tenants.survey(stage >= memoryStage.reclaiming)
     }
     // A small message can take a hundred times its size.
-    processMemory.uncheckedBytesLeft = Math.max(64 * 1024, (pressure.markBytes - usedBytes) / 256)
+    afterAllocating(Math.max(64 * 1024, (pressure.markBytes - usedBytes) / 256), this.check)
   }
 
   private readonly check = (): void => {
     const { isQuiet: wasQuiet, needsRelief: neededRelief } = this
     this.measure()
     const intakeBytes = this.pressure.intakeBytes()
-    processMemory.intakeBytes = Math.min(processMemory.intakeBytes, intakeBytes)
-    processMemory.backgroundBytes = Math.min(processMemory.backgroundBytes, intakeBytes)
+    this.budget.intake.lower(intakeBytes)
+    this.budget.background.lower(intakeBytes)
     if ((wasQuiet && !this.isQuiet) || (this.needsRelief && !neededRelief && this.toldStage === memoryStage.normal))
       this.schedule(0)
   }
@@ -151,35 +181,31 @@ export class MemoryWatch {
     const { stage } = this.pressure
     if (stage !== this.toldStage) this.events.stageChanged(stage)
     this.toldStage = stage
-    if (processMemory.lacksFailoverRoom) this.events.failoverRoomUsedUp()
+    if (this.lacksFailoverRoom) this.events.failoverRoomUsedUp()
     if (this.turnedAway.length > 0) this.events.shedding(this.turnedAway.splice(0))
     if (this.needsRelief) this.relieve()
     this.refillUnlessResting()
-    this.schedule(this.isQuiet && !Number.isFinite(processMemory.backgroundBytes) ? quietTickMs : busyTickMs)
+    this.schedule(this.isQuiet && !this.budget.background.isLimited ? quietTickMs : busyTickMs)
   }
 
   /** Background work pauses whenever collections take too much time. Clients pause only if they are slowed anyway. */
   private refillUnlessResting(): void {
-    const { pressure } = this
+    const { budget, pressure } = this
     const nowMs = this.probe.nowMs()
     const intakeBytes = pressure.intakeBytes()
     const needsRest = pressure.needsRest(nowMs)
     if (needsRest && Number.isFinite(intakeBytes) && nowMs - this.refilledAtMs < restMsMax) {
-      processMemory.intakeBytes = 0
+      budget.intake.lower(0)
       return
     }
     this.refilledAtMs = nowMs
-    const backgroundRests = needsRest && processMemory.isScarce
-    if (!backgroundRests || nowMs - this.backgroundRefilledAtMs >= restMsMax) {
-      this.backgroundRefilledAtMs = nowMs
-      processMemory.refillBackground(backgroundRests ? Math.min(intakeBytes, pressure.workingBytes / 4) : intakeBytes)
-    }
-    this.refill(intakeBytes)
-  }
 
-  private refill(bytes: number): void {
-    processMemory.intakeBytes = bytes
-    for (const listener of [...processMemory.refillListeners]) listener()
+    if (!needsRest || nowMs - this.backgroundRefilledAtMs >= restMsMax) {
+      this.backgroundRefilledAtMs = nowMs
+      budget.background.renew(needsRest ? Math.min(intakeBytes, pressure.workingBytes / 4) : intakeBytes)
+    }
+    budget.intake.renew(intakeBytes)
+    budget.wake()
   }
 
   private relieve(): void {
@@ -189,11 +215,12 @@ export class MemoryWatch {
     emptyCaches()
     if (pressure.stage < memoryStage.slowing || nowMs - this.surveyedAtMs < surveyMs) return
     this.surveyedAtMs = nowMs
-    const stalled = this.consumers.survey(processMemory.consumers)
+    const stalled = this.consumers.survey(this.budget.clients.consumers)
     if (pressure.stage < memoryStage.shedding) return
     const { excessBytes, workingBytes } = pressure
     const pauseMs = pressure.isExhausted ? surveyMs : pauseMsMax
-    const paused = pressure.stage === memoryStage.refusing ? this.senders.survey(processMemory.consumers, nowMs, pauseMs) : []
+    const paused =
+      pressure.stage === memoryStage.refusing ? this.senders.survey(this.budget.clients.consumers, nowMs, pauseMs) : []
     const wantedBytes = excessBytes + workingBytes / 4
     let chosen = largestOf(stalled, wantedBytes, workingBytes / 16)
     // Paused senders are not at fault, so they are the last resort, and only if their input explains much of the shortage.

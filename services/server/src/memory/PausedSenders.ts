@@ -2,7 +2,7 @@
  * Finds the clients from which the broker has read nothing for long. Their input waits for memory, but it holds memory itself.
  * If that input is what keeps memory short, the wait would never end. The broker would not even notice that such a client has left.
  */
-import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ClientRelief"
 import { type Holding, heldBytesMin } from "./StalledConsumers.js"
 
 export class PausedSenders {

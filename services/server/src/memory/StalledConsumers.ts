@@ -1,7 +1,7 @@
 /**
  * Chooses the clients to disconnect when memory is short: those that hold the most, among those whose backlog does not shrink.
  */
-import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ClientRelief"
 
 /** Disconnecting a client that holds less is not worth its reconnect. */
 export const heldBytesMin = 16 * 1024

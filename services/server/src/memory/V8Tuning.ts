@@ -5,9 +5,9 @@ import { channel } from "node:diagnostics_channel"
 import { availableParallelism } from "node:os"
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 
 const roomBytes = 240 * 1024 * 1024
 
@@ -59,7 +59,8 @@ const heapGrowingPercent = (usedBytes: number): number =>
  * The memory budget is checked between turns and as buffers are made, so it misses the garbage of thousands of fibers in one turn.
  * V8 must therefore begin its own collection when half of the room that is left in the budget has been used.
  */
-const budgetPercent = (usedBytes: number): number => Math.max(20, 10 * Math.ceil((5 * processMemory.burstBytesMax) / usedBytes))
+const budgetPercent = ({ of }: Budget, usedBytes: number): number =>
+  Math.max(20, 10 * Math.ceil((5 * of.garbage.bytesMax) / usedBytes))
 
 const processorMs = (): number => {
   const { system, user } = process.cpuUsage()
@@ -71,8 +72,8 @@ const processorMs = (): number => {
  * as the baseline compiler makes it, and inlines no more than V8 does by default. It also does without the baseline compiler of JavaScript,
  * which doubles the memory for code.
  */
-const spareCompilerMemory = (): void => {
-  if (processMemory.limitBytes >= smallBelowBytes || tunedByOriginal.has("--wasm-tier-up")) return
+const spareCompilerMemory = ({ measured }: Budget): void => {
+  if (measured.limitBytes >= smallBelowBytes || tunedByOriginal.has("--wasm-tier-up")) return
   for (const name of ["wasm-tier-up", "wasm-dynamic-tiering", "sparkplug"]) change(`--${name}`, `--no-${name}`)
   setFlag(inlinedBytesFlag, inlinedBytesDefault, inlinedBytesDefault)
 }
@@ -81,33 +82,40 @@ const spareCompilerMemory = (): void => {
  * V8 counts the buffers that outlive the young generation as growth of the heap, and may let the heap grow by as little as a tenth.
  * With more room, messages that wait for a disk or a consumer cause fewer full collections.
  */
-const leaveRoomForBuffers = Effect.gen(function* () {
+export const leaveRoomForBuffers = Effect.fnUntraced(function* (budget: Budget) {
   let [usedMs, busyShare, percent] = [processorMs(), 1, 0]
   const adjust = (): void => {
     const usedBytes = getHeapStatistics().used_heap_size
     const usual = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(usedBytes)
-    const wanted = Math.min(usual, budgetPercent(usedBytes))
+    const wanted = Math.min(usual, budgetPercent(budget, usedBytes))
     if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
     percent = wanted
-    spareCompilerMemory()
+    spareCompilerMemory(budget)
+    budget.of.garbage.whenFree(adjustIfRunning)
   }
-  processMemory.onBurst = () => {
+  let isRunning = true
+  const adjustIfRunning = (): void => void (isRunning && adjust())
+  const onBurst = () => {
     busyShare = Math.max(busyShare, 2 * busyShareMin)
     adjust()
   }
-  processMemory.refillListeners.add(adjust)
-  yield* Effect.addFinalizer(() => Effect.sync(() => processMemory.refillListeners.delete(adjust)))
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isRunning = false
+      stopWatchingAllocations(onBurst)
+    })
+  )
   for (; ; yield* Effect.sleep("1 second")) {
     const beforeMs = usedMs
     usedMs = processorMs()
     // The average covers about five seconds, so one second of full load makes a quiet process busy.
     busyShare += ((usedMs - beforeMs) / 1000 - busyShare) / 5
-    processMemory.bytesUntilBurst = burstBytes
+    afterAllocating(burstBytes, onBurst)
     adjust()
   }
 })
 
-export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
+export const tuneV8: Effect.Effect<void> = Effect.sync(() => {
   // The main heap keeps the sizes that it was created with. If the flags stayed set, they would override the `resourceLimits` of worker threads.
   unsetFlag("--max-old-space-size")
   unsetFlag("--min-semi-space-size")
@@ -117,5 +125,4 @@ export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(functi
   if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
   // A small buffer keeps its whole block of Node's pool alive. An idle connection could pin a block, which has 64 KiB by default.
   Buffer.poolSize = Math.min(Buffer.poolSize, poolBytesMax)
-  yield* Effect.forkScoped(leaveRoomForBuffers)
 })

@@ -2,18 +2,21 @@
  * Gives the process its memory budget for as long as a server runs, and reports the relief in the log and the metrics.
  */
 import { Meters } from "@effectmq/metrics/Meters"
+import { HeapWatch } from "@effectmq/metrics/process/HeapWatch"
+import { isInContainer, machineBytes } from "@effectmq/runtime/memory/machineBytes"
 import { memoryGauge, memoryParts } from "@effectmq/schemas/admin/Memory"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { findSocketCounter } from "@effectmq/storage/disk/ResidentMemory"
+import { Budget, noBudget, MemoryBudget, memoryStage, type MemoryStage } from "@effectmq/runtime/memory/MemoryBudget"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { OtherProcesses } from "../processes/OtherProcesses.js"
 import { failoverGauge } from "./MemoryMeters.js"
 import { koffiPackage } from "./cLibrary.js"
-import { type MemoryEvents, type MemoryProbe, MemoryWatch } from "./MemoryWatch.js"
-import { isInContainer, machineBytes, processProbe } from "./processProbe.js"
+import { type MemoryEvents, MemoryWatch } from "./MemoryWatch.js"
+import { processProbe } from "./processProbe.js"
 import { socketLimitsFor } from "./socketMemory.js"
 
 const mebibyte = 1024 * 1024
@@ -24,27 +27,8 @@ const supervisorBytes = 48 * mebibyte
 export const budgetBytesOf = (nodeBytes: number, processes: number): number =>
   processes === 1 ? nodeBytes : Math.max(nodeBytes - supervisorBytes, nodeBytes / 2) / processes
 
-interface Server {
-  readonly limitBytes: number
-  readonly nodeBytes: number
-  readonly live: Live<Settings>
-  readonly probe: MemoryProbe
-  readonly events: MemoryEvents
-}
-
-const servers = new Set<Server>()
-let watch: MemoryWatch | undefined
-
-/** Servers that run in one process share one budget, which is the smallest of theirs. */
-const watchAgain = (): void => {
-  watch?.stop()
-  const [server] = [...servers].sort((one, other) => one.limitBytes - other.limitBytes)
-  watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], server.probe, server.events)
-  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes, processMemory.isAmple, server.nodeBytes)
-}
-
-/** The used memory at which the relief begins, or undefined without a budget. */
-export const reliefMarkBytes = (): number | undefined => watch?.pressure.markBytes
+/** A container can be resized while it runs. */
+const limitCheckMs = 2000
 
 const linesByStage: Record<MemoryStage, string> = {
   0: "memory is sufficient again",
@@ -65,19 +49,24 @@ const namedClientsMax = 10
 
 const inMebibytes = (bytes: number): number => Math.round((10 * bytes) / mebibyte) / 10
 
+/** Servers that run in one process each measure all of it against their own budget. */
 export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =>
-  Layer.effectDiscard(
+  Layer.effectContext(
     Effect.gen(function* () {
       const meters = yield* Meters
+      const heap = yield* HeapWatch
+      const given = yield* MemoryBudget
+      const budget = given === noBudget ? new Budget() : given
       const { count = 1 } = yield* OtherProcesses
       const run = Effect.runForkWith(yield* Effect.context<never>())
       const shed = meters.counter("effectmq_memory_shed_clients_total", "Clients that were disconnected to free memory")
-      meters.gauge("effectmq_memory_budget_bytes", "Memory budget of the process", () => processMemory.limitBytes)
-      meters.gauge("effectmq_memory_used_bytes", "Memory that counts against the budget", () => processMemory.usedBytes)
-      meters.gauge("effectmq_memory_relief_stage", "Stage of the relief of memory, from 0 to 4", () => processMemory.stage)
+      meters.gauge("effectmq_memory_budget_bytes", "Memory budget of the process", () => budget.measured.limitBytes)
+      meters.gauge("effectmq_memory_used_bytes", "Memory that counts against the budget", () => budget.measured.usedBytes)
+      meters.gauge("effectmq_memory_relief_stage", "Stage of the relief of memory, from 0 to 4", () => budget.measured.stage)
       const figures = () => ({
-        usedMiB: inMebibytes(processMemory.usedBytes),
-        budgetMiB: inMebibytes(processMemory.limitBytes),
+        usedMiB: inMebibytes(budget.measured.usedBytes),
+        budgetMiB: inMebibytes(budget.measured.limitBytes),
+        ...(budget.tenants.largest && { largestTenant: budget.tenants.largest.tenant }),
         ...Object.fromEntries(memoryParts.map((part) => [`${part}MiB`, inMebibytes(meters.value(memoryGauge, { part }) || 0)]))
       })
       const toldAtMsByLine = new Map<string, number>()
@@ -116,20 +105,42 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
       const probe = {
         ...processProbe,
         movableBytes: () => meters.value(failoverGauge) || 0,
+        isHeapFull: () => heap.nearlyFull() !== undefined,
         ...(socketCounter && { socketBytes })
       }
-      const nodeBytes = live.current["node.memoryBytes"] || machineBytes()
-      const server = { limitBytes: budgetBytesOf(nodeBytes, count), nodeBytes, live, probe, events }
-      servers.add(server)
-      watchAgain()
-      if (socketCounter !== undefined && processMemory.sockets === undefined) yield* Effect.logWarning(noKoffiLine)
+      const { "node.memoryBytes": givenBytes } = live.current
+      let nodeBytes = givenBytes || machineBytes()
+      const newWatch = (): MemoryWatch => {
+        const limitBytes = budgetBytesOf(nodeBytes, count)
+        budget.clients.sockets = socketCounter && socketLimitsFor(limitBytes, nodeBytes)
+        return new MemoryWatch(budget, limitBytes, live.current["alarms.memoryPercent"], probe, events)
+      }
+      let watch = newWatch()
+      const watchAgain = (): void => {
+        watch.stop()
+        watch = newWatch()
+      }
+      const followLimit = (): void => {
+        const bytes = machineBytes()
+        if (bytes === nodeBytes) return
+        nodeBytes = bytes
+        watchAgain()
+        run(Effect.annotateLogs(Effect.logInfo("the memory limit has changed"), figures()))
+      }
+      if (socketCounter !== undefined && budget.clients.sockets === undefined) yield* Effect.logWarning(noKoffiLine)
+      const timer = givenBytes ? undefined : setInterval(followLimit, limitCheckMs).unref()
       const stopFollowing = live.map((now) => now["alarms.memoryPercent"]).onChange(watchAgain)
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
+          clearInterval(timer)
           stopFollowing()
-          servers.delete(server)
-          watchAgain()
+          watch.end()
         })
       )
+      const nearlyFull = () => {
+        const { limitBytes, stage, usedBytes } = budget.measured
+        return stage === memoryStage.refusing ? { liveBytes: usedBytes, limitBytes, isBudget: true } : heap.nearlyFull()
+      }
+      return Context.add(Context.make(MemoryBudget, budget), HeapWatch, { ...heap, nearlyFull })
     })
   )

@@ -1,7 +1,7 @@
 /**
  * Measures the memory of this process.
  */
-import { totalmem } from "node:os"
+
 import process from "node:process"
 import { getHeapStatistics } from "node:v8"
 import { anonymousResidentBytes } from "@effectmq/storage/disk/ResidentMemory"
@@ -11,11 +11,6 @@ import type { MemoryProbe } from "./MemoryWatch.js"
 
 /** The memory of Node that is neither heap nor buffers: stacks, compiled code and the young generation. */
 const runtimeBytes = 24 * 1024 * 1024
-
-/** The limit of the container, or else the memory of the machine. */
-export const machineBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
-
-export const isInContainer = (): boolean => machineBytes() < totalmem()
 
 /** undefined if the process has no file descriptor left to read it with. */
 const residentBytesOf = (exactFromBytes: number): number | undefined => {

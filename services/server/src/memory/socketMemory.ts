@@ -2,7 +2,7 @@
  * The system's buffers of sockets count against the limit of a container. A client that does not read can make its buffer grow to 4 MiB,
  * which the broker could neither see nor free. So the broker limits these buffers, and keeps the backlog of such a client in its own memory.
  */
-import type { SocketLimits } from "@effectmq/runtime/memory/ProcessMemory"
+import type { SocketLimits } from "@effectmq/runtime/memory/ClientRelief"
 import { findIoctl, findSetsockopt } from "./cLibrary.js"
 
 const [tcpLevel, tcpNotSentLowWater] = [6, 25]
@@ -13,7 +13,7 @@ const lingerForNoTime = Int32Array.of(1, 0)
 
 /** The system writes whole segments, so it takes up to this much beyond the limit. */
 const segmentBytesMax = 64 * 1024
-const usualOutputBytesMax = 4 * 1024 * 1024
+const unsentBytesMax = 4 * 1024 * 1024
 /** The input buffer of a fast sender grows to megabytes, and fills when the broker slows it. A fixed size costs speed over long distances. */
 const fixedInputBelowBytes = 1024 * 1024 * 1024
 
@@ -23,15 +23,15 @@ const descriptorOf = (socket: { fd?: number; _handle?: { fd?: number } | null })
  * Output that is on its way to the client does not count against the limit. `nodeBytes` is the budget of all processes of the node together.
  * Returns undefined if the system cannot be asked.
  */
-export const socketLimitsFor = (budgetBytes: number, isAmple = false, nodeBytes = budgetBytes): SocketLimits | undefined => {
+export const socketLimitsFor = (budgetBytes: number, nodeBytes = budgetBytes): SocketLimits | undefined => {
   const [setsockopt, ioctl] = [findSetsockopt(), findIoctl()]
   if (setsockopt === undefined || ioctl === undefined) return undefined
-  const unsentBytes = Int32Array.of(Math.min(budgetBytes / 8192, 256 * 1024))
+  const unsentBytes = Int32Array.of(Math.min(budgetBytes / 8192, unsentBytesMax))
   // The system doubles this figure.
   const inputBytes = Int32Array.of(Math.max(budgetBytes / 4096, segmentBytesMax))
   return {
-    outputBytesMax: isAmple ? usualOutputBytesMax : unsentBytes[0] + segmentBytesMax,
-    limitsAlways: !isAmple,
+    outputBytesMax: unsentBytes[0] + segmentBytesMax,
+
     limitBuffers: (socket) => {
       setsockopt(descriptorOf(socket), tcpLevel, tcpNotSentLowWater, unsentBytes, 4)
       if (nodeBytes < fixedInputBelowBytes) setsockopt(descriptorOf(socket), socketLevel, socketReceiveBuffer, inputBytes, 4)

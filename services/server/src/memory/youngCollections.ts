@@ -9,7 +9,8 @@ import { clearImmediate, setImmediate } from "node:timers"
 import { getHeapStatistics } from "node:v8"
 import { collectionKindOf } from "@effectmq/runtime/memory/collectionKindOf"
 import { type Collector, exposeCollector } from "@effectmq/runtime/memory/exposeCollector"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
@@ -34,16 +35,15 @@ class YoungCollections {
   private isMarking = false
   private readonly observer = new PerformanceObserver((list) => this.note(list.getEntries()))
 
-  constructor() {
+  constructor(private readonly budget: Budget) {
     this.observer.observe({ entryTypes: ["gc"] })
-    processMemory.bytesUntilStep = stepBytes
-    processMemory.onStep = () => this.measure()
+    afterAllocating(stepBytes, this.measure)
   }
 
   stop(): void {
     this.observer.disconnect()
     clearImmediate(this.scheduled)
-    processMemory.bytesUntilStep = Number.POSITIVE_INFINITY
+    stopWatchingAllocations(this.measure)
   }
 
   private note(entries: ReadonlyArray<PerformanceEntry>): void {
@@ -56,12 +56,12 @@ class YoungCollections {
     }
   }
 
-  private measure(): void {
-    processMemory.bytesUntilStep = stepBytes
+  private readonly measure = (): void => {
+    afterAllocating(stepBytes, this.measure)
     const bytes = getHeapStatistics().external_memory
     this.grownBytes += Math.max(0, bytes - this.measuredBytes)
     this.measuredBytes = bytes
-    if (this.grownBytes < processMemory.capped(growthBytesMax, 1 / 8)) return
+    if (this.grownBytes < this.budget.of.deadBuffers.capped(growthBytesMax)) return
     // By then the input of this turn has been handled, and Node has reported the collections that began during it.
     this.scheduled ??= setImmediate(() => this.collect())
   }
@@ -83,8 +83,8 @@ let userCount = 0
 /** The brokers of one process share the collections. */
 export const layer: Layer.Layer<never> = Layer.effectDiscard(
   Effect.acquireRelease(
-    Effect.sync(() => {
-      if (userCount++ === 0) running = new YoungCollections()
+    Effect.map(MemoryBudget, (budget) => {
+      if (userCount++ === 0) running = new YoungCollections(budget)
     }),
     () =>
       Effect.sync(() => {

@@ -3,6 +3,7 @@ import { isUtf8 } from "node:buffer"
 import { type AdminError, badRequest, bodyBytesMax, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { fittedMax, publishCostBytes } from "@effectmq/admin/http/fittedLimits"
 import { type AmqpMessageView, AmqpProperties } from "@effectmq/schemas/admin/AmqpDetails"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { camelToSnake } from "effect/String"
@@ -17,9 +18,9 @@ const PublishBody = Schema.Struct({
 })
 
 /** A text is encoded unless that could exceed the limit, because the home may run a release that does not know `isText`. */
-const payloadOf = ({ payload, payload_encoding: encoding }: typeof PublishBody.Type) => {
+const payloadOf = (budget: Budget, { payload, payload_encoding: encoding }: typeof PublishBody.Type) => {
   if (encoding === "base64") return { payload }
-  return (4 / 3) * Buffer.byteLength(payload) > fittedMax(publishBytesMax, publishCostBytes) - bodyBytesMax
+  return (4 / 3) * Buffer.byteLength(payload) > fittedMax(budget, publishBytesMax, publishCostBytes) - bodyBytesMax
     ? { payload, isText: true }
     : { payload: Buffer.from(payload).toString("base64") }
 }
@@ -60,7 +61,7 @@ const ofChannel = (error: AdminError) =>
 
 export const messageRoutes: ViewRoutes = {
   "POST /exchanges/:vhost/:name/publish": (request) =>
-    Effect.flatMap(bodyOf(PublishBody, publishBytesMax), (given) =>
+    Effect.flatMap(Effect.all([bodyOf(PublishBody, publishBytesMax), MemoryBudget]), ([given, budget]) =>
       request.host.call<object>("POST", "/amqp/publish", {
         exchange: exchangeName(request.part("name")),
         routingKey: given.routing_key,
@@ -70,7 +71,7 @@ export const messageRoutes: ViewRoutes = {
             return [name, Array.isArray(value) && value.length === 0 ? undefined : value]
           })
         ),
-        ...payloadOf(given)
+        ...payloadOf(budget, given)
       })
     ).pipe(Effect.mapError(ofChannel)),
   "POST /queues/:vhost/:name/get": (request) =>

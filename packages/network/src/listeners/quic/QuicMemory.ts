@@ -3,7 +3,7 @@
  * is written and not acknowledged. quiche tells neither, so both are estimated from what goes in and out.
  */
 import type { Buffer } from "node:buffer"
-import type { MemoryAccount, MemoryBudget } from "../../budgets/MemoryBudget.js"
+import type { MemoryAccount, AccountPool } from "../../budgets/AccountPool.js"
 import { isLongHeader, windowBytesMax } from "./Quiche.js"
 
 /** A little more than the header, tag and frame headers of a packet, so that acknowledgements count as nothing. */
@@ -31,7 +31,7 @@ export class QuicMemory {
 
   constructor(
     private readonly holder: QuicMemoryHolder,
-    private readonly budgets: ReadonlyArray<MemoryBudget>,
+    private readonly budgets: ReadonlyArray<AccountPool>,
     private readonly congestionWindow: () => number
   ) {}
 

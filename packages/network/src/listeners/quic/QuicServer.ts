@@ -182,7 +182,7 @@ export class QuicServer implements PortServer {
       const parse = (der: Uint8Array) => new X509Certificate(der)
       const certificate = leaf && acceptCertificate(parse(leaf), issuers.values().map(parse))
       const { budget } = carrySocket(this.home, stream, arrival, certificate)
-      stream.memory = new QuicMemory(budget, this.home.memoryBudgets, () =>
+      stream.memory = new QuicMemory(budget, this.home.memoryPools, () =>
         Math.max(0, ...stream.quic.pathStats().map(({ cwnd }) => cwnd))
       )
       return

@@ -5,12 +5,13 @@
  * where their age is unknown, and the node would end up working only for clients that have given up. So connections are accepted first, and wait
  * here. A client that hangs up leaves the line at no cost. Once the wait is long, the newest client goes first, because it has time to finish.
  *
- * Where memory is scarce, clients also wait while the unfinished handshakes fill their share of it. The second half of that share is only for
+ * Clients also wait while the unfinished handshakes fill their share of the memory. The second half of that share is only for
  * clients whose first TLS record has arrived, so that silent sockets cannot take it.
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import type { Arrival } from "../AcceptGate.js"
 import { inspectedPerMs } from "../../connections/turnAwaySenders.js"
 
@@ -24,7 +25,7 @@ export const promptHandshakesMax = 64
 /** While connections keep arriving, a round of handshakes begins after this much accepting. */
 const acceptingMsMax = 10
 const handshakesPerTurn = 4
-/** A client's first message is far shorter. One that sends more is not read from until its turn, or refused if memory is scarce. */
+/** A client's first message is far shorter. One that sends more while it waits is refused. */
 const helloBytesMax = 16 * 1024
 /** About what OpenSSL takes for a connection. */
 export const handshakeBytes = 40 * 1024
@@ -38,9 +39,6 @@ const longHello = "its TLS hello is too long to wait"
 const recheckMs = 250
 const recordHeaderBytes = 5
 
-/** All listeners draw on the same spare memory. */
-const unfinishedInProcess = { count: 0 }
-
 /** The header of a record ends with its length (RFC 8446, section 5.1). */
 const hasWholeRecord = (bytes: Buffer): boolean =>
   bytes.length >= recordHeaderBytes && bytes.length >= recordHeaderBytes + bytes.readUInt16BE(3)
@@ -53,7 +51,7 @@ interface Waiting {
 
 export class HandshakeLine {
   private waiting: Array<Waiting> = []
-  /** When each unfinished handshake began, oldest first. Only those that began while memory was scarce are counted. */
+  /** When each unfinished handshake began, oldest first.  */
   private readonly begunAtMs = new Map<Arrival, number>()
   /** The clients whose handshakes have not begun, including those that have sent nothing yet. */
   private readonly parked = new Map<Socket, Arrival>()
@@ -67,10 +65,10 @@ export class HandshakeLine {
   private servedAtMs = 0
 
   constructor(
+    private readonly budget: Budget,
     private readonly begin: (socket: Socket) => void,
     private readonly schedule: (run: () => void) => void = setImmediate,
-    private readonly nowMs: () => number = () => performance.now(),
-    private readonly allUnfinished = unfinishedInProcess
+    private readonly nowMs: () => number = () => performance.now()
   ) {}
 
   enter(socket: Socket, arrival: Arrival): void {
@@ -87,25 +85,26 @@ export class HandshakeLine {
   }
 
   private get unfinishedMax(): number {
-    if (!processMemory.isScarce) return Number.POSITIVE_INFINITY
-    const othersCount = this.allUnfinished.count - this.begunAtMs.size
-    const coveredCount = Math.floor(processMemory.spareBytes / handshakeBytesMax) - othersCount
-    return Math.max(1, processMemory.capped(Math.max(unfinishedMin, coveredCount), 1 / 8 / handshakeBytes))
+    // All listeners draw on the same spare memory.
+    const { handshakes, newcomers } = this.budget.of
+    const coveredCount =
+      this.begunAtMs.size + Math.floor(newcomers.bytesMax / handshakeBytesMax) - handshakes.bytes / handshakeBytes
+    return Math.min(Math.max(unfinishedMin, coveredCount), handshakes.countOf(handshakeBytes))
   }
 
   private forget(arrival: Arrival): boolean {
     const wasUnfinished = this.begunAtMs.delete(arrival)
-    if (wasUnfinished) this.allUnfinished.count--
+    if (wasUnfinished) this.budget.of.handshakes.release(handshakeBytes)
     return wasUnfinished
   }
 
   private start(socket: Socket, arrival: Arrival): void {
-    if (processMemory.isScarce) {
-      this.begunAtMs.set(arrival, this.nowMs())
-      this.allUnfinished.count++
-      socket.on("close", this.finished.bind(this, arrival))
-    }
-    processMemory.allocated(handshakeBytes)
+    // An established connection keeps most of this memory, so the clients that were accepted in a burst may no longer fit.
+    if (arrival.gate.refusesNow(arrival)) return
+    this.begunAtMs.set(arrival, this.nowMs())
+    this.budget.of.handshakes.take(handshakeBytes)
+    socket.on("close", this.finished.bind(this, arrival))
+    noteAllocated(handshakeBytes)
     this.begin(socket)
   }
 
@@ -119,7 +118,7 @@ export class HandshakeLine {
     return true
   }
 
-  /** The socket is read from, so that its end is seen. It joins the line with its first bytes, or its first record if memory is scarce. */
+  /** The socket is read from, so that its end is seen. It joins the line with its first record. */
   private park(socket: Socket, arrival: Arrival): void {
     let hello: Buffer | undefined
     let place: Waiting | undefined
@@ -133,13 +132,9 @@ export class HandshakeLine {
     const onData = (chunk: Buffer) => {
       hello = hello === undefined ? chunk : Buffer.concat([hello, chunk])
       const isLong = hello.length > helloBytesMax
-      const isRefused = isLong && processMemory.isScarce
-      if (isRefused) this.refuseLongHellos(arrival)
-      processMemory.allocated(chunk.length)
-      if (isRefused) return
-      if (isLong) socket.pause()
-      else if (processMemory.isScarce && !hasWholeRecord(hello)) return
-      if (place !== undefined) return
+      if (isLong) this.refuseLongHellos(arrival)
+      noteAllocated(chunk.length)
+      if (isLong || !hasWholeRecord(hello) || place !== undefined) return
       place = { sinceMs: this.nowMs(), begin: () => socket.destroyed || begin() }
       this.waiting.push(place)
       arrival.gate.setQueued(arrival, true)
@@ -161,7 +156,7 @@ export class HandshakeLine {
     if (nowMs < this.nextInspectionMs) return
     this.nextInspectionMs = nowMs + this.parked.size / inspectedPerMs
     for (const [socket, arrival] of this.parked) {
-      const unreadBytes = socket.destroyed ? 0 : (processMemory.sockets?.inputBytesOf(socket) ?? 0)
+      const unreadBytes = socket.destroyed ? 0 : (this.budget.clients.sockets?.inputBytesOf(socket) ?? 0)
       if (unreadBytes > helloBytesMax) arrival.gate.refuse(arrival, "handshakes-limit", longHello)
     }
   }

@@ -8,6 +8,7 @@ import type { X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
 import { createServer, type SecureContextOptions, type Server, TLSSocket } from "node:tls"
 import type { TicketSeed } from "@effectmq/schemas/rpc/TicketRpcs"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { PeerCertificate } from "../../connections/Connection.js"
 import { TicketSeedKeeper } from "./TicketSeeds.js"
 import type { TlsOptions } from "./TlsOptions.js"
@@ -80,6 +81,7 @@ export class TlsStage {
   private readonly server: Server
   #context: SecureContextOptions
   #seed: TicketSeed
+  private readonly line: HandshakeLine
 
   /** @throws Error of OpenSSL when the certificates cannot be used */
   constructor(
@@ -87,8 +89,13 @@ export class TlsStage {
     private readonly options: TlsOptions,
     handshakeTimeoutMs: number,
     next: Stage,
-    private readonly seeds = new TicketSeedKeeper()
+    private readonly seeds = new TicketSeedKeeper(),
+    budget: Budget = noBudget
   ) {
+    this.line = new HandshakeLine(budget, (socket) => {
+      if (this.seeds.current() !== this.#seed) this.replace(this.#context)
+      this.server.emit("connection", socket)
+    })
     const asks = options.clientCertificate ?? "none"
     this.#context = context
     this.#seed = seeds.current()
@@ -133,11 +140,6 @@ export class TlsStage {
     arrival.gate.wait(arrival)
     this.line.enter(socket, arrival)
   }
-
-  private readonly line = new HandshakeLine((socket) => {
-    if (this.seeds.current() !== this.#seed) this.replace(this.#context)
-    this.server.emit("connection", socket)
-  })
 
   /** New handshakes use these from now on. @throws Error of OpenSSL when they cannot be used; the old ones stay then */
   replace(context: SecureContextOptions): void {

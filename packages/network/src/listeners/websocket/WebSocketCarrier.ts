@@ -97,7 +97,7 @@ class WebSocketLink implements FrameHandler {
     const { connection, socket } = this
     connection.sentCallback ??= makeSentCallback(connection, socket)
     if (frames.length > 1) socket.cork()
-    for (const frame of frames) writeInPieces(socket, frame, connection.sentCallback)
+    for (const frame of frames) writeInPieces(socket, frame, connection.sentCallback, connection.home.memoryBudget)
     if (frames.length > 1) socket.uncork()
   }
 }

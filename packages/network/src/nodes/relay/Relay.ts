@@ -99,7 +99,7 @@ class ProtocolHomes {
 export const make = Effect.gen(function* () {
   const transport = yield* NodeTransport
   const meters = yield* Meters
-  const memory = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))?.memory
+  const limits = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))
   const run = Effect.runForkWith(yield* Effect.context<never>())
   const flush = yield* RelayFlush
   const callersByNode = new Map<number, RelayCaller>()
@@ -155,7 +155,7 @@ export const make = Effect.gen(function* () {
               const line = Effect.logError("a protocol handler threw; closing its connection", error)
               run(Effect.annotateLogs(line, { address: remoteAddress }))
             },
-            memory
+            limits
           )
       )
       return Effect.acquireRelease(

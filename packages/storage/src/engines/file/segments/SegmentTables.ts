@@ -3,7 +3,6 @@
  *
  * A table that its index file cannot give, because the machine lost power before the index was written out, is made from the segment.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import {
   batchBaseOffset,
@@ -12,6 +11,7 @@ import {
   batchSizeBytes,
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { DiskError, type DiskService, readFully } from "../../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import { withReadRoom } from "./readRoom.js"
@@ -109,7 +109,7 @@ export class SegmentTables {
         return [count, count === indexWindowBytes ? Math.min(indexBytes, this.disk.sizeBytes(file)) : base + count]
       })
       .catch(() => [0, 0])
-    processMemory.allocated(buffer.length)
+    noteAllocated(buffer.length)
     return { base, bytes: buffer.subarray(0, count), fileBytes }
   }
 

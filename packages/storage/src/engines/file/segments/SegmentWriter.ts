@@ -2,12 +2,13 @@
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
 import { type ProcessCache, registerCache } from "@effectmq/runtime/caches/ProcessCaches"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { type DiskFile, type DiskService, writeFully } from "../../../disk/Disk.js"
 import { baseOffsetOf } from "../wal/BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
@@ -144,7 +145,7 @@ export class SegmentWriter implements ProcessCache {
       slab.set(piece, at)
       at += piece.length
     }
-    if (slab !== free) processMemory.allocated(bytes)
+    if (slab !== free) noteAllocated(bytes)
     await writeFully(this.disk, file, slab.subarray(0, bytes), position)
     if (this.bytes + slab.length <= processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16)) this.#freeSlabs.push(slab)
   }

@@ -4,8 +4,9 @@
  *
  * Without spare memory, a mebibyte or one read passes each time the memory is checked, because reading may be what frees the memory.
  */
-import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 
 /** A reader copies what it has read, and TLS copies that again. */
 const copies = 3
@@ -38,7 +39,7 @@ const refilled = (): void => {
 /** `read` allocates and fills so many bytes. It must not wait for another read. */
 export const withReadRoom = async <A>(bytes: number, read: () => Promise<A>): Promise<A> => {
   // Nothing is counted without a budget, because the reads of a simulated process that is killed never end.
-  if (processMemory.spareBytes === Number.POSITIVE_INFINITY) return read().finally(() => processMemory.allocated(bytes))
+  if (processMemory.spareBytes === Number.POSITIVE_INFINITY) return read().finally(() => noteAllocated(bytes))
   if (waiting.length > 0 || !admit(bytes)) {
     processMemory.refillListeners.add(refilled)
     await new Promise<void>((begin) => waiting.push({ bytes, begin }))
@@ -47,7 +48,7 @@ export const withReadRoom = async <A>(bytes: number, read: () => Promise<A>): Pr
     return await read()
   } finally {
     readingBytes -= bytes
-    processMemory.allocated(bytes)
+    noteAllocated(bytes)
     if (waiting.length > 0) beginWaiting()
   }
 }

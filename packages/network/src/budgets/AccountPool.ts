@@ -4,7 +4,8 @@
  * While there is room, any account may take any amount. When there is none, the largest holder pays: first a tenant that holds more than the
  * requester's would, then an account of the same tenant that holds more than the requester would. If there is neither, the request is refused.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Allowance } from "@effectmq/runtime/memory/Allowance"
+import type { TenantSource } from "@effectmq/runtime/memory/TenantMemory"
 
 /** The owner of accounts: a connection. */
 export interface MemoryHolder {
@@ -18,22 +19,41 @@ export const guaranteedBytes = 4096
 
 export const defaultMemoryBytesMax = 256 * 1024 * 1024
 
-/** Answers are not made smaller than this for want of spare memory in the process, so that consumers can still catch up. */
-const spareBytesMin = 512 * 1024
+const answerBytesMin = 512 * 1024
 
 interface TenantUsage {
   bytes: number
   largest: MemoryAccount
 }
 
-export class MemoryBudget {
-  bytes = 0
+export class AccountPool {
   /** Refusals and evictions since start. */
   shortages = 0
   /** The accounts that hold more than is guaranteed. */
   private readonly large = new Set<MemoryAccount>()
 
-  constructor(readonly bytesMax: () => number) {}
+  /** Everything that the accounts hold is taken from `allowance`. `answers` lowers what `freeBytes` offers. */
+  constructor(
+    readonly bytesMax: () => number,
+    private readonly allowance = new Allowance(bytesMax),
+    private readonly answers?: Allowance
+  ) {}
+
+  get bytes(): number {
+    return this.allowance.bytes
+  }
+
+  /** What can be taken without evicting anybody. An answer never has to be so short that consumers cannot catch up. */
+  get freeBytes(): number {
+    const { answers, bytes } = this
+    const freeBytes = this.bytesMax() - bytes
+    return answers === undefined ? freeBytes : Math.min(freeBytes, Math.max(answers.bytesMax - bytes, answerBytesMin))
+  }
+
+  /** Reports what each tenant's connections hold beyond their guarantee. */
+  readonly countTenants: TenantSource = (add) => {
+    for (const { bytes, holder } of this.large) if (holder !== undefined && holder.tenant !== "") add(holder.tenant, bytes)
+  }
 
   /** Evicts larger holders until `requester` can take `bytes`; false if it cannot. For `MemoryAccount`. */
   makeRoom(requester: MemoryAccount, bytes: number): boolean {
@@ -50,7 +70,8 @@ export class MemoryBudget {
 
   /** The account's balance has changed by `bytes`. For `MemoryAccount`. */
   record(account: MemoryAccount, bytes: number): void {
-    this.bytes += bytes
+    if (bytes > 0) this.allowance.take(bytes)
+    else this.allowance.release(-bytes)
     if (account.bytes > guaranteedBytes) this.large.add(account)
     else if (account.bytes - bytes > guaranteedBytes) this.large.delete(account)
   }
@@ -73,22 +94,21 @@ export class MemoryBudget {
   }
 }
 
-/** What one holder has taken. It counts against each of its budgets: the node's, and perhaps a protocol's own limit. */
+/** What one holder has taken. It counts against each of its pools: the node's, and perhaps a protocol's own limit. */
 export class MemoryAccount {
   bytes = 0
   private isClosed = false
 
   /** An account without a holder is never evicted. */
   constructor(
-    private readonly budgets: ReadonlyArray<MemoryBudget>,
+    private readonly pools: ReadonlyArray<AccountPool>,
     readonly holder?: MemoryHolder
   ) {}
 
   /** What can be taken without evicting anybody: the size for an answer that may be smaller than was asked for. */
   get freeBytes(): number {
     let free = Number.POSITIVE_INFINITY
-    for (const budget of this.budgets)
-      free = Math.min(free, budget.bytesMax() - budget.bytes, Math.max(processMemory.spareBytes - budget.bytes, spareBytesMin))
+    for (const pool of this.pools) free = Math.min(free, pool.freeBytes)
     return Math.max(0, free)
   }
 
@@ -96,7 +116,7 @@ export class MemoryAccount {
   take(bytes: number): boolean {
     if (this.isClosed) return false
     if (this.bytes + bytes > guaranteedBytes) {
-      for (const budget of this.budgets) if (!budget.makeRoom(this, bytes)) return false
+      for (const pool of this.pools) if (!pool.makeRoom(this, bytes)) return false
     }
     this.add(bytes)
     return true
@@ -117,6 +137,6 @@ export class MemoryAccount {
 
   private add(bytes: number): void {
     this.bytes += bytes
-    for (const budget of this.budgets) budget.record(this, bytes)
+    for (const pool of this.pools) pool.record(this, bytes)
   }
 }

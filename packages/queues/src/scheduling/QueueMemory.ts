@@ -5,7 +5,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { UnstoredLanes } from "./UnstoredLanes.js"
 import { countQueueMemory } from "@effectmq/runtime/memory/HeldMessages"
 
-export class MemoryBudget {
+export class QueueMemory {
   /** Absent where the queues cannot move to another node. */
   unstored: UnstoredLanes | undefined = undefined
   usedBytes = 0

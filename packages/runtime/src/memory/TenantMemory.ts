@@ -1,0 +1,67 @@
+/**
+ * Estimates what each tenant holds, so that the tenant that holds the most is slowed and refused before the others.
+ *
+ * A tenant is *heavy* if it holds several times what is still free of the tenants' share, or if it holds the most while memory is short.
+ */
+import type { Allowance } from "./Allowance.js"
+import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
+
+export interface TenantHolding {
+  readonly tenant: string
+  readonly bytes: number
+}
+
+export type TenantSource = (add: (tenant: string, bytes: number) => void) => void
+
+/** With this factor, the first tenant can fill six sevenths of the share, and the next one six sevenths of the rest. */
+const heldPerFreeMax = 6
+
+export class TenantMemory {
+  private readonly sources = new Set<TenantSource>()
+  /** The only tenant of a cluster has nobody to leave room for. */
+  areSeveral: () => boolean = () => false
+  largest: TenantHolding | undefined = undefined
+  private bytesByTenant = new Map<string, number>()
+  private readonly heavy = new Set<string>()
+
+  constructor(private readonly limits: Readonly<Record<"tenants" | "heavyTenant" | "lightTenant", Allowance>>) {}
+
+  /** Until the scope closes, `source` reports what one part holds for each tenant. */
+  count(source: TenantSource): Effect.Effect<void, never, Scope> {
+    return Effect.acquireRelease(
+      Effect.sync(() => void this.sources.add(source)),
+      () => Effect.sync(() => this.sources.delete(source))
+    )
+  }
+
+  isHeavy(tenant: string): boolean {
+    return this.heavy.has(tenant)
+  }
+
+  /** Whether the tenant holds little, and a heavy tenant is to blame for the shortage. */
+  isSpared(tenant: string): boolean {
+    return this.heavy.size > 0 && (this.bytesByTenant.get(tenant) ?? 0) < this.limits.lightTenant.bytesMax
+  }
+
+  survey(isShort: boolean): void {
+    const { heavy, limits } = this
+    const bytesByTenant = new Map<string, number>()
+    let freeBytes = limits.tenants.bytesMax
+    for (const source of this.sources) {
+      source((tenant, bytes) => {
+        bytesByTenant.set(tenant, (bytesByTenant.get(tenant) ?? 0) + bytes)
+        freeBytes -= bytes
+      })
+    }
+    this.bytesByTenant = bytesByTenant
+    let largest: TenantHolding | undefined
+    for (const [tenant, bytes] of bytesByTenant) if (bytes > (largest?.bytes ?? 0)) largest = { tenant, bytes }
+    this.largest = largest
+    heavy.clear()
+    if (largest === undefined || !this.areSeveral()) return
+    if (isShort && largest.bytes >= limits.heavyTenant.bytesMax) heavy.add(largest.tenant)
+    const fairBytes = Math.max(heldPerFreeMax * freeBytes, limits.lightTenant.bytesMax)
+    for (const [tenant, bytes] of bytesByTenant) if (bytes >= fairBytes) heavy.add(tenant)
+  }
+}
