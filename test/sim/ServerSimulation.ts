@@ -43,6 +43,10 @@ export const consumerScenarioOf = (seed: number): Scenario => {
   return { seed, nodes: nodesOf(3), faults: [], operations }
 }
 
+/** Of three seeds, the first has one node, the second has three, and the third adds the usual faults. */
+export const ledgerScenarioOf = (seed: number): Scenario =>
+  seed % 3 === 0 ? scenarioOf(seed, nodesOf(3)) : { seed, nodes: nodesOf(seed % 3 === 1 ? 1 : 3), faults: [], warmUpMs: 35_000 }
+
 export const rackScenarioOf = (seed: number): Scenario => scenarioOf(seed, nodesOf(seed % 3 === 0 ? 5 : 3))
 
 /** Inserts a crash and a pause during merges, and an outage of the bucket. The longer pauses outlast a takeover. */
@@ -105,6 +109,12 @@ export const simulateConsumers = async (seed: number) => {
   const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, consumerScenarioOf(seed), {
     protocols: ["consumers"]
   })
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
+}
+
+export const simulateLedger = async (seed: number) => {
+  const composition = Presets.simulated({ settings: { "auth.allowAnonymous": true } })
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, ledgerScenarioOf(seed), { protocols: ["ledger"] })
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 

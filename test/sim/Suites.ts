@@ -15,9 +15,11 @@ import { simulateQueue } from "./queues/QueueSimulation.js"
 import {
   consumerScenarioOf,
   formerOwnerScenarioOf,
+  ledgerScenarioOf,
   rackScenarioOf,
   serverScenarioOf,
   simulateConsumers,
+  simulateLedger,
   simulateRacks,
   simulateServer,
   simulateMirrorOfServer
@@ -51,6 +53,8 @@ export const suites = {
     simulateServer(seed, seed % 4 === 0 ? ["residents", "kafka", "hops"] : ["residents"], plannedScenarioOf(seed)),
   /** Consumers that join, stall and leave: on one node, on three, and on three with planned moves. */
   consumers: simulateConsumers,
+  /** Messages that pass rules, bindings and delays while users, quotas, destinations and rules change. */
+  ledger: simulateLedger,
   /** A broker that crashes. */
   node: simulate,
   /** The same with Kafka clients. */
@@ -85,6 +89,7 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
   if (suite === "planned") return plannedScenarioOf(seed).nodes.length === count
   if (suite === "consumers") return consumerScenarioOf(seed).nodes.length === count
+  if (suite === "ledger") return ledgerScenarioOf(seed).nodes.length === count
   if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count

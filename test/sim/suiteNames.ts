@@ -5,6 +5,7 @@ export const suiteNames = [
   "server",
   "planned",
   "consumers",
+  "ledger",
   "node",
   "kafka",
   "transactions",

@@ -11,6 +11,7 @@ import { compareReplicas } from "./cluster/compareReplicas.js"
 import { consumerWorkload } from "./workloads/consumers/consumerWorkload.js"
 import { hopWorkload } from "./workloads/hopWorkload.js"
 import { kafkaWorkload } from "./workloads/kafkaWorkload.js"
+import { ledgerWorkload } from "./workloads/ledger/ledgerWorkload.js"
 import { lowerThresholds } from "./cluster/lowerThresholds.js"
 import { mqttWorkload } from "./workloads/mqttWorkload.js"
 import { Nemesis } from "./faults/Nemesis.js"
@@ -32,6 +33,7 @@ const workloads = {
   residents: residentWorkload,
   consumers: consumerWorkload,
   hops: hopWorkload,
+  ledger: ledgerWorkload,
   s3: s3Workload
 }
 
@@ -44,6 +46,7 @@ export interface ClusterSimulationOptions {
    * `residents` adds MQTT and AMQP clients that must not notice any move. It is for `plannedScenarioOf`.
    * `consumers` adds consumers of all protocols that join, stall and leave. It is for scenarios without faults, on up to three nodes
    * that are neither added nor removed. The composition must set `rocketmq.enabled`.
+   * `ledger` follows messages through rules, bindings and delays while users, quotas and rules change. It runs alone, and needs `auth.allowAnonymous`.
    * `s3` adds a bucket, and Kafka clients of topics in it. The composition must set `storage.s3.bucket`, `storage.s3.endpoint` and a tier.
    */
   readonly protocols?: ReadonlyArray<Protocol> | undefined

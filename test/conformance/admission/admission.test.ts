@@ -65,11 +65,15 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     return { user, token }
   }
 
-  const lossesOfRights: Readonly<Record<string, (user: string) => Promise<unknown>>> = {
-    "a rule denies it": (user) => deny(user, 0),
-    "its role is revoked": (user) => scene.admin("DELETE", `/roles/staff/grants/user/${user}`),
+  const lossesOfLogin: Readonly<Record<string, (user: string) => Promise<unknown>>> = {
     "it is banned": (user) => scene.admin("PUT", `/bans/user/${user}`, {}),
     "it is deleted": (user) => scene.admin("DELETE", `/users/${user}`)
+  }
+
+  const lossesOfRights: typeof lossesOfLogin = {
+    "a rule denies it": (user) => deny(user, 0),
+    "its role is revoked": (user) => scene.admin("DELETE", `/roles/staff/grants/user/${user}`),
+    ...lossesOfLogin
   }
 
   const prepared = async (
@@ -122,9 +126,15 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     expect([...registryRoutes].sort()).toEqual(Object.keys(restRoutes).sort())
   })
 
-  it.each(Object.entries(lossesOfRights))("a user reaches no message once %s", async (_, lose) => {
+  /** These depend on the ACL alone, and outlive the login of their user. */
+  const isLasting = (way: string) => way.includes("binding") || way.includes("delayed")
+  const waysWhere = (ways: Readonly<Record<string, Way>>, lasts: boolean) =>
+    Object.fromEntries(Object.entries(ways).filter(([way]) => isLasting(way) === lasts))
+  const waysEndedBy = (loss: string, ways: Readonly<Record<string, Way>>) => (loss in lossesOfLogin ? waysWhere(ways, false) : ways)
+
+  it.each(Object.entries(lossesOfRights))("a user reaches no message once %s", async (loss, lose) => {
     const operator = await newOperator()
-    const differing = await prepared({ ...adminWays, ...managementWays, ...backgroundWays }, operator)
+    const differing = await prepared({ ...adminWays, ...managementWays, ...waysEndedBy(loss, backgroundWays) }, operator)
     const differingClients = await prepared(protocolWays, operator, "client")
     expect([...(await differing(true)), ...(await differingClients(true))]).toEqual([])
     await lose(operator.user)
@@ -133,15 +143,25 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     await until(async () => (await differingClients(false)).length === 0, "every protocol refuses the user")
   })
 
-  it("what a user has left for later is dropped if it has lost its rights, and only then", async () => {
+  it("what a user has left for later is not published if it has lost its rights, and only then", async () => {
     const outcomes: Array<readonly [string, Promise<ReadonlyArray<string>>]> = []
     for (const [loss, lose] of [...Object.entries(lossesOfRights), ["no loss", undefined] as const]) {
       const operator = await newOperator()
-      const differing = await prepared(laterWays, operator)
+      const differing = await prepared(waysEndedBy(loss, laterWays), operator)
       await lose?.(operator.user)
       outcomes.push([loss, differing(lose === undefined)])
     }
     for (const [loss, outcome] of outcomes) expect(await outcome, loss).toEqual([])
+    const { messages } = await scene.admin("GET", "/delayed")
+    expect(messages.filter(({ blockedBy }: Fields) => blockedBy === "the ACL forbids it to its publisher")).toHaveLength(4)
+  })
+
+  it.each(Object.entries(lossesOfLogin))("the bindings and delayed messages of a user continue once %s", async (_, lose) => {
+    const user = `user${++userCount}-`
+    const operator = { user, token: await scene.addUser(user, "operator") }
+    const differing = await prepared(waysWhere({ ...backgroundWays, ...laterWays }, true), operator)
+    await lose(user)
+    expect(await differing(true)).toEqual([])
   })
 
   it("a delayed Kafka record is judged by its rewritten topic, as it was on arrival", async () => {
@@ -226,13 +246,21 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     }
   })
 
-  it("a binding routes again when the ban of its user ends", async () => {
-    const operator = await newOperator()
-    const differing = await prepared({ binding: backgroundWays["a binding of amq.topic"] }, operator)
-    await scene.admin("PUT", `/bans/user/${operator.user}`, {})
-    expect(await differing(false)).toEqual([])
-    await scene.admin("DELETE", `/bans/user/${operator.user}`)
-    await until(async () => (await differing(true)).length === 0, "the binding routes again")
+  it("a rule keeps the messages that it fails on or may not read in a topic that is closed to clients", async () => {
+    await scene.admin("PUT", "/users/ruler", { password })
+    const rule = { sql: 'SELECT payload.n AS n FROM "counted"', actions: [{ to: "mqtt", topic: "open" }], user: "ruler" }
+    await scene.admin("PUT", "/rules/counter", rule)
+    const client = await connectAsync(`mqtt://127.0.0.1:${scene.portOf("mqtt.tcp")}`, { username: "witness", password })
+    onTestFinished(() => client.endAsync())
+    for (const payload of ['{"n":1}', "no JSON"]) await client.publishAsync("counted", payload, { qos: 1 })
+    await scene.admin("DELETE", "/users/ruler")
+    await client.publishAsync("counted", '{"n":2}', { qos: 1 })
+    const { records } = await scene.admin("GET", "/records/rule.counter.dead")
+    expect(records.map(({ valueBase64 }: Fields) => atob(valueBase64))).toEqual(["no JSON", '{"n":2}'])
+    const viewer = await scene.addUser("onlooker", "viewer")
+    expect((await scene.call(viewer, "GET", "/records/rule.counter.dead")).status).toBe(403)
+    await scene.admin("PUT", "/topics/rule.taken.dead", {})
+    expect((await scene.call(scene.adminToken, "PUT", "/rules/taken", { ...rule, user: undefined })).status).toBe(409)
   })
 
   it("an operator cannot shut out an administrator", async () => {

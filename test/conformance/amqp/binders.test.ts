@@ -92,4 +92,22 @@ describe.skipIf(isStandIn || isGuest)("a binding of amq.topic", () => {
     expect(await arrivals("wages", "taken")).toEqual([3])
     expect(await api("GET", "amqp/bindings?destination=taken")).toEqual([{ ...granted, destination: "taken", arguments: {} }])
   }, 30_000)
+
+  it("outlives its binder and the binder's rules while another reader of its queue has the right", async () => {
+    const allow = (user: string, position: number) =>
+      api("POST", "acl/rules", { effect: "allow", action: "all", filter: "#", who: { user }, position })
+    await api("PUT", "users/january", { password: "secret" })
+    const { id } = await allow("january", 100)
+    await bind("january", "readings", "sensors.#")
+    await api("POST", "acl/rules", { effect: "allow", action: "publish", filter: "#", who: { user: "bob" }, position: 101 })
+    await api("POST", "acl/rules", { effect: "allow", action: "all", filter: "#", names: ".", who: { user: "bob" }, position: 102 })
+    await api("POST", "acl/rules", { effect: "deny", action: "all", filter: "#", who: {}, position: 200 })
+    await api("DELETE", `acl/rules/${id}`)
+    await api("DELETE", "users/january")
+    expect(await arrivals("sensors", "readings")).toEqual([0])
+    expect(await api("GET", "amqp/bindings?destination=readings")).toMatchObject([{ isSuspended: true }])
+    await allow("february", 103)
+    await api("PUT", "users/february", { password: "secret" })
+    expect(await arrivals("sensors", "readings")).toEqual([3])
+  }, 30_000)
 })

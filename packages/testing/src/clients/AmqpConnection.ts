@@ -13,6 +13,8 @@ const [connectionClose, channelClose] = [id(10, 50), id(20, 40)]
 const [deliver, ack, commitOk] = [id(60, 60), id(60, 80), id(90, 21)]
 const cancel = id(60, 30)
 const notFound = 404
+/** The password of every simulated user. */
+export const password = "guest"
 const noTable = int32(0)
 const reserved = int16(0)
 
@@ -48,7 +50,7 @@ export class AmqpConnection {
 
   private constructor(private readonly socket: ClientSocket) {}
 
-  static async open(client: Client, virtualHost = "/"): Promise<AmqpConnection> {
+  static async open(client: Client, virtualHost = "/", user = "guest"): Promise<AmqpConnection> {
     const socket = client.connect(5672, (bytes) => (bytes.length < 7 ? undefined : 8 + bytes.readUInt32BE(3)))
     const connection = new AmqpConnection(socket)
     socket.write(concat(Buffer.from("AMQP"), int8(0, 0, 9, 1)))
@@ -57,7 +59,7 @@ export class AmqpConnection {
       id(10, 11),
       clientProperties,
       text8("PLAIN"),
-      sized(int32, Buffer.from("\0guest\0guest")),
+      sized(int32, Buffer.from(`\0${user}\0${password}`)),
       text8("en_US")
     )
     connection.send(id(10, 31), int16(1), int32(131_072), int16(0))

@@ -62,8 +62,18 @@ const decode = (frame: Buffer): Packet => {
 export class MqttConnection {
   private constructor(
     private readonly socket: ClientSocket,
-    readonly hasSession: boolean
+    readonly hasSession: boolean,
+    private readonly version: 4 | 5 = 5
   ) {}
+
+  /** A clean session of MQTT 3.1.1, which can only publish. */
+  static async openVersion4(client: Client, clientId: string): Promise<MqttConnection> {
+    const connection = new MqttConnection(client.connect(1883, frameSize), false, 4)
+    connection.send(0x10, text16("MQTT"), int8(4, 2), int16(0), text16(clientId))
+    const { code } = await connection.next()
+    if (code !== 0) throw new Disconnected(`CONNACK ${code}`)
+    return connection
+  }
 
   static async open(
     client: Client,
@@ -118,7 +128,7 @@ export class MqttConnection {
       0x30 | (isAgain ? 8 : 0) | (qos << 1) | Number(isRetained),
       text16(topic),
       int16(id),
-      noProperties,
+      this.version === 5 ? noProperties : [],
       Buffer.from(payload)
     )
   }

@@ -23,7 +23,7 @@ export const command = async (run: Run, effect: Effect.Effect<unknown, unknown, 
   return Exit.isSuccess(exit)
 }
 
-const insist = async (run: Run, effect: Effect.Effect<unknown, unknown, NodeServices>): Promise<void> => {
+export const insist = async (run: Run, effect: Effect.Effect<unknown, unknown, NodeServices>): Promise<void> => {
   while (!(await command(run, effect))) await run.world.sleep(500)
 }
 
