@@ -157,7 +157,7 @@ it("logs once that a binding of amq.topic has stopped routing", async () => {
 })
 
 describe("a delayed message", () => {
-  it("is dropped only if its publisher lacks the right in current metadata", async () => {
+  it("is blocked only while its publisher lacks the right in current metadata", async () => {
     const { bound, counts, metadata, open, pass, rule, send, space } = await start({ isOpen: false })
     await bound("all", "later", "#")
     for (const user of ["granted", "revoked"]) await send("later", user, delayed, await open(user))
@@ -170,8 +170,10 @@ describe("a delayed message", () => {
     // This node learns of the grant only when it catches up.
     const grant = Effect.promise(() => rule("allow", "#", { user: "granted" }, 10))
     Object.assign(metadata, { sync: Effect.andThen(grant, sync) })
-    await until(() => pass().then(() => space.delayed.count === 0), "both messages are judged")
+    await until(() => pass().then(() => space.delayed.count === 1 && space.delayed.blockedCount === 1), "both messages are judged")
     expect(await counts("all")).toEqual([1])
+    await rule("allow", "#", { user: "revoked" }, 11)
+    await until(() => pass().then(() => space.delayed.count === 0), "the blocked message is routed")
   })
 
   it("can come of a rule for rewriting: subscribers get it late, queues at once", async () => {

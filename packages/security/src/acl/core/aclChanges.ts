@@ -3,8 +3,10 @@
  * through for each user that gets a rule of its own.
  */
 import type { Delta } from "@effectmq/metadata/core/image/Delta"
+import { aclOf } from "@effectmq/metadata/core/image/Image"
 import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { granteeName, roleGrants } from "@effectmq/schemas/metadata/Role"
 import type { RightsChange } from "../../core/RightsChange.js"
 
 /** Rules that differ, above which everybody in the tenant is looked at. */
@@ -28,7 +30,7 @@ const byRules = (tenant: string, before: TenantAcl, after: TenantAcl): ReadonlyA
   return differing.map(changeOfRule)
 }
 
-export const aclChanges = ({ acls, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {
+export const aclChanges = ({ acls, after: image, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {
   const changes: Array<RightsChange> = []
   for (const [tenant, rules] of acls.added) changes.push(...byRules(tenant, TenantAcl.empty, rules))
   for (const [tenant, rules] of acls.removed) changes.push(...byRules(tenant, rules, TenantAcl.empty))
@@ -38,6 +40,11 @@ export const aclChanges = ({ acls, tenants, topics, users }: Delta): ReadonlyArr
   }
   for (const { before, after } of users.changed.values()) {
     if (before.superuser !== after.superuser) changes.push({ tenant: after.tenant, user: after.name })
+  }
+  // A new user that has rules or roles can take over the bindings of a deleted one.
+  for (const { name: user, tenant } of users.added.values()) {
+    const hasGrants = image.definitions.setOf(roleGrants.kind, tenant).byName.has(granteeName("user", user))
+    if (hasGrants || aclOf(image, tenant).ofUser(user).length > 0) changes.push({ tenant, user })
   }
   // A bound topic is read by the right to its filter.
   for (const { before, after } of topics.changed.values()) {

@@ -75,7 +75,7 @@ const ban = { tenant, kind: "user", value: names.runner } as const
 
 const changes: Readonly<Record<string, Change>> = {
   "deleted user of the rules": [deleteUser(names.runner), putUser(names.runner)],
-  "banned user of the rules": [submit({ _tag: "PutBan", ...ban }), submit({ _tag: "DeleteBan", ...ban })],
+  "banned user of the rules": [submit({ _tag: "PutBan", ...ban, reason: "", by: "operator" }), submit({ _tag: "DeleteBan", ...ban })],
   "denied source": denial("source", { action: "subscribe", filter: "#", who: { user: names.runner } }),
   "denied destination": denial("destination", { action: "publish", filter: names.outputs, who: {} }),
   "denied delayed exchange": denial("exchange", { action: "publish", filter: "#", names: `^${names.later}$`, who: {} }),
