@@ -63,10 +63,19 @@ it("every acknowledged message has an end, while users, quotas, destinations and
   timeout: sized({ test: 900_000, full: 3_600_000 })
 }, async () => {
   const { sum } = await expectSeedsToPass("ledger", sized({ test: 2, full: 60 }))
-  const ofRules = ["filter", "queue", "topic"].flatMap((source) => ["stored", "dead-lettered"].map((fate) => `rule on a ${source}: ${fate}`))
+  const ofRules = ["filter", "queue", "topic"].flatMap((source) =>
+    ["stored", "dead-lettered"].map((fate) => `rule on a ${source}: ${fate}`)
+  )
   const delivered = ["binding from MQTT", "binding from AMQP", "delayed by MQTT 3", "delayed by MQTT 5", "delayed by AMQP"]
-  const others = ["retained: stored", "time to live: expired", "rotated user", "missing destination", "limit of retained messages"]
-  for (const name of [...ofRules, ...delivered.map((way) => `${way}: delivered`), ...others]) expect(sum(name), name).toBeGreaterThan(0)
+  const others = [
+    "retained: stored",
+    "time to live: expired",
+    "rotated user",
+    "missing destination",
+    "limit of retained messages"
+  ]
+  for (const name of [...ofRules, ...delivered.map((way) => `${way}: delivered`), ...others])
+    expect(sum(name), name).toBeGreaterThan(0)
 })
 
 it.runIf(isFull)("a node that stops beside a drained one hands its sessions over", { timeout: 900_000 }, async () => {

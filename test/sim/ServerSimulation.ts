@@ -114,7 +114,9 @@ export const simulateConsumers = async (seed: number) => {
 
 export const simulateLedger = async (seed: number) => {
   const composition = Presets.simulated({ settings: { "auth.allowAnonymous": true } })
-  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, ledgerScenarioOf(seed), { protocols: ["ledger"] })
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, ledgerScenarioOf(seed), {
+    protocols: ["ledger"]
+  })
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 

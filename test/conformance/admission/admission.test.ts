@@ -130,7 +130,8 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
   const isLasting = (way: string) => way.includes("binding") || way.includes("delayed")
   const waysWhere = (ways: Readonly<Record<string, Way>>, lasts: boolean) =>
     Object.fromEntries(Object.entries(ways).filter(([way]) => isLasting(way) === lasts))
-  const waysEndedBy = (loss: string, ways: Readonly<Record<string, Way>>) => (loss in lossesOfLogin ? waysWhere(ways, false) : ways)
+  const waysEndedBy = (loss: string, ways: Readonly<Record<string, Way>>) =>
+    loss in lossesOfLogin ? waysWhere(ways, false) : ways
 
   it.each(Object.entries(lossesOfRights))("a user reaches no message once %s", async (loss, lose) => {
     const operator = await newOperator()

@@ -100,7 +100,14 @@ describe.skipIf(isStandIn || isGuest)("a binding of amq.topic", () => {
     const { id } = await allow("january", 100)
     await bind("january", "readings", "sensors.#")
     await api("POST", "acl/rules", { effect: "allow", action: "publish", filter: "#", who: { user: "bob" }, position: 101 })
-    await api("POST", "acl/rules", { effect: "allow", action: "all", filter: "#", names: ".", who: { user: "bob" }, position: 102 })
+    await api("POST", "acl/rules", {
+      effect: "allow",
+      action: "all",
+      filter: "#",
+      names: ".",
+      who: { user: "bob" },
+      position: 102
+    })
     await api("POST", "acl/rules", { effect: "deny", action: "all", filter: "#", who: {}, position: 200 })
     await api("DELETE", `acl/rules/${id}`)
     await api("DELETE", "users/january")

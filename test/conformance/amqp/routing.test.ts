@@ -170,7 +170,10 @@ describe("a delayed message", () => {
     // This node learns of the grant only when it catches up.
     const grant = Effect.promise(() => rule("allow", "#", { user: "granted" }, 10))
     Object.assign(metadata, { sync: Effect.andThen(grant, sync) })
-    await until(() => pass().then(() => space.delayed.count === 1 && space.delayed.blockedCount === 1), "both messages are judged")
+    await until(
+      () => pass().then(() => space.delayed.count === 1 && space.delayed.blockedCount === 1),
+      "both messages are judged"
+    )
     expect(await counts("all")).toEqual([1])
     await rule("allow", "#", { user: "revoked" }, 11)
     await until(() => pass().then(() => space.delayed.count === 0), "the blocked message is routed")

@@ -13,7 +13,12 @@ import type { Client, Run } from "../cluster/Run.js"
 const spreadMs = 1_000
 
 /** Passes the values from the cursor on to `take`, until three fetches have been empty. */
-export const readTopic = async (client: Client, partition: Partition, cursor: { position: number }, take: (value: string) => void): Promise<void> => {
+export const readTopic = async (
+  client: Client,
+  partition: Partition,
+  cursor: { position: number },
+  take: (value: string) => void
+): Promise<void> => {
   const connection = new KafkaConnection(client, (await new KafkaConnection(client).leaderOf(partition)).nodeId)
   for (let empty = 0; empty < 3;) {
     const { errorCode, records } = await connection.fetch(partition, cursor.position)

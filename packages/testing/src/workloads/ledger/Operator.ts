@@ -40,7 +40,12 @@ type Unstamped<Command> = Command extends unknown ? Omit<Command, keyof Effect.S
 const submit = (command: Unstamped<MetadataCommand>): Step =>
   Effect.gen(function* () {
     yield* (yield* Controller).submit({ ...command, ...(yield* stamp) })
-  }).pipe(Effect.catchIf(({ _tag }) => /^Unknown|Exists$/.test(_tag), () => Effect.void))
+  }).pipe(
+    Effect.catchIf(
+      ({ _tag }) => /^Unknown|Exists$/.test(_tag),
+      () => Effect.void
+    )
+  )
 
 /** RabbitMQ's hash takes no time to verify. */
 const salt = Buffer.alloc(4)
@@ -64,7 +69,10 @@ const denial = (id: string, rule: Pick<AclRule, "action" | "filter" | "names" | 
   submit({ _tag: "DeleteAcl", tenant, id })
 ]
 
-const limit = (key: string, value: number): Change => [submit({ _tag: "SetConfig", key, value }), submit({ _tag: "UnsetConfig", key })]
+const limit = (key: string, value: number): Change => [
+  submit({ _tag: "SetConfig", key, value }),
+  submit({ _tag: "UnsetConfig", key })
+]
 
 const ofRules = (all: ReadonlyArray<RuleName>, changes: Partial<Rule>): Change => [
   Effect.forEach(all, (name) => putRule(name, changes)),
@@ -75,7 +83,10 @@ const ban = { tenant, kind: "user", value: names.runner } as const
 
 const changes: Readonly<Record<string, Change>> = {
   "deleted user of the rules": [deleteUser(names.runner), putUser(names.runner)],
-  "banned user of the rules": [submit({ _tag: "PutBan", ...ban, reason: "", by: "operator" }), submit({ _tag: "DeleteBan", ...ban })],
+  "banned user of the rules": [
+    submit({ _tag: "PutBan", ...ban, reason: "", by: "operator" }),
+    submit({ _tag: "DeleteBan", ...ban })
+  ],
   "denied source": denial("source", { action: "subscribe", filter: "#", who: { user: names.runner } }),
   "denied destination": denial("destination", { action: "publish", filter: names.outputs, who: {} }),
   "denied delayed exchange": denial("exchange", { action: "publish", filter: "#", names: `^${names.later}$`, who: {} }),
@@ -104,7 +115,8 @@ export class Operator {
   }
 
   async setUp(): Promise<void> {
-    const opening = (filter: string) => submit({ _tag: "PutAcl", tenant, id: filter, position: 1, effect: "allow", action: "subscribe", filter, who: {} })
+    const opening = (filter: string) =>
+      submit({ _tag: "PutAcl", tenant, id: filter, position: 1, effect: "allow", action: "subscribe", filter, who: {} })
     const steps = [
       ...[names.reader, names.runner, this.applicationUser].map(putUser),
       submit({ _tag: "CreateTopic", tenant, name: names.outputs }),

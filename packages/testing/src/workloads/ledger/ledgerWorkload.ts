@@ -59,9 +59,17 @@ const declare = async (connection: AmqpConnection): Promise<void> => {
   await connection.declare(names.work, "quorum", { more: unlimited })
   await connection.declare(names.expired, "quorum", { more: unlimited })
   await connection.declare(names.inbox, "quorum", { more: { ...refusing, ...unlimited, "x-max-length": 8 } })
-  const deadLetters = { "x-dead-letter-strategy": "at-least-once", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": names.expired }
+  const deadLetters = {
+    "x-dead-letter-strategy": "at-least-once",
+    "x-dead-letter-exchange": "",
+    "x-dead-letter-routing-key": names.expired
+  }
   await connection.declare(names.expiring, "quorum", { more: { ...refusing, ...deadLetters, "x-message-ttl": 300 } })
-  await connection.declareExchange(names.later, { autoDelete: false, type: "x-delayed-message", more: { "x-delayed-type": "direct" } })
+  await connection.declareExchange(names.later, {
+    autoDelete: false,
+    type: "x-delayed-message",
+    more: { "x-delayed-type": "direct" }
+  })
   await connection.bind(names.inbox, names.later, names.inbox)
   await connection.bind(names.inbox, "amq.topic", "bound.#")
 }
@@ -166,7 +174,8 @@ class LedgerClients {
   private readTopic(topic: string, fate: Fate): void {
     const { fates, run } = this
     const cursor = { position: 0 }
-    const exists = () => run.nodes.some(({ services }) => services && topicOf(Context.get(services, Metadata).image(), defaultTenant, topic))
+    const exists = () =>
+      run.nodes.some(({ services }) => services && topicOf(Context.get(services, Metadata).image(), defaultTenant, topic))
     this.client(`reader of ${topic}`, async (client) => {
       if (exists()) await readTopic(client, { topic, index: 0 }, cursor, (label) => fates.end(label, fate))
       client.succeeded("reads of topics")
