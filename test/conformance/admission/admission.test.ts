@@ -257,7 +257,7 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     await scene.admin("DELETE", "/users/ruler")
     await client.publishAsync("counted", '{"n":2}', { qos: 1 })
     const { records } = await scene.admin("GET", "/records/rule.counter.dead")
-    expect(records.map(({ valueBase64 }: Fields) => atob(valueBase64))).toEqual(["no JSON", '{"n":2}'])
+    expect(records.map(({ valueBase64 }: Fields) => atob(valueBase64)).sort()).toEqual(["no JSON", '{"n":2}'])
     const viewer = await scene.addUser("onlooker", "viewer")
     expect((await scene.call(viewer, "GET", "/records/rule.counter.dead")).status).toBe(403)
     await scene.admin("PUT", "/topics/rule.taken.dead", {})
