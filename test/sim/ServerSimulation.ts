@@ -6,7 +6,7 @@
 import * as Presets from "@effectmq/server/Presets"
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import { mirrorScenarioOf, simulateMirror } from "@effectmq/testing/MirrorSimulation"
-import { type Fault, type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
+import { type Fault, type Scenario, plannedScenarioOf, scenarioOf } from "@effectmq/testing/Scenario"
 import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
 import { server } from "./server.example.js"
@@ -101,6 +101,18 @@ export const simulateRacks = async (seed: number) => {
     )
   const options = { protocols: ["kafka", "transactions"], clientRacks, lowersThresholds: true } as const
   const { counts, simulatedMs, violations, ...traced } = await simulateCluster(inRacks, rackScenarioOf(seed), options)
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
+}
+
+/** The nodes have a few mebibytes for messages and state. Odd seeds have faults and a bucket, and even seeds have planned operations. */
+export const simulateSmallMemory = async (seed: number) => {
+  const [protocols, workingBytes] = [["mqtt", "kafka", "amqp", "hops"], 2 * 1024 * 1024] as const
+  const { counts, simulatedMs, violations, ...traced } = await (seed % 2 === 0
+    ? simulateCluster(server, plannedScenarioOf(seed), { protocols, workingBytes })
+    : simulateCluster(serverWithBucket(seed), scenarioOf(seed), {
+        protocols: [...protocols, "s3"],
+        workingBytes: 2 * workingBytes
+      }))
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 

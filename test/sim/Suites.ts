@@ -22,6 +22,7 @@ import {
   simulateLedger,
   simulateRacks,
   simulateServer,
+  simulateSmallMemory,
   simulateMirrorOfServer
 } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
@@ -67,6 +68,8 @@ export const suites = {
   s3: (seed: number) => simulateServer(seed, ["s3"], scenarioOf(seed)),
   /** The server's cluster with Kafka consumers that fetch from followers. */
   racks: simulateRacks,
+  /** The server's cluster with a small memory budget. */
+  memory: simulateSmallMemory,
   /** Two of the server's clusters, one of which mirrors the other. */
   mirror: simulateMirrorOfServer,
   /** A replicated shard group. */
@@ -91,6 +94,7 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "consumers") return consumerScenarioOf(seed).nodes.length === count
   if (suite === "ledger") return ledgerScenarioOf(seed).nodes.length === count
   if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
+  if (suite === "memory") return (seed % 2 === 0 ? plannedScenarioOf : scenarioOf)(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count
   if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3

@@ -12,6 +12,7 @@ export const suiteNames = [
   "owners",
   "s3",
   "racks",
+  "memory",
   "mirror",
   "journal",
   "cluster",

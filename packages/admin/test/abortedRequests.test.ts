@@ -16,12 +16,12 @@ import { HttpConnection } from "../src/http/HttpConnection.js"
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: a\r\n\r\n`
 
 it.each([
-  ["during its body", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx", 1],
-  ["during a long response", get("/long"), 1],
-  ["behind a long response", get("/long") + get("/").repeat(20), 21],
-  ["while streams wait behind a long response", get("/long") + get("/stream").repeat(2), 3],
-  ["after its response", get("/"), 1]
-])("a request whose client disconnects %s ends once", async (_, requests, count) => {
+  ["during its body", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx"],
+  ["during a long response", get("/long")],
+  ["behind a long response", get("/long") + get("/").repeat(20)],
+  ["while streams wait behind a long response", get("/long") + get("/stream").repeat(2)],
+  ["after its response", get("/")]
+])("a request whose client disconnects %s ends once", async (_, requests) => {
   const fibers = { begun: 0, ended: 0 }
   const app = Effect.gen(function* () {
     fibers.begun++
@@ -43,7 +43,9 @@ it.each([
   onTestFinished(() => server.close().closeAllConnections())
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1")
   client.write(requests)
-  await expect.poll(() => fibers.begun).toBe(count)
+  // The requests of one connection are handled one at a time, so those behind the first never begin.
+  await expect.poll(() => fibers.begun).toBe(1)
   client.resetAndDestroy()
-  await expect.poll(() => fibers.ended, { timeout: 10_000 }).toBe(count)
+  await expect.poll(() => fibers.ended, { timeout: 10_000 }).toBe(1)
+  expect(fibers.begun).toBe(1)
 })

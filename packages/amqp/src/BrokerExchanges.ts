@@ -15,7 +15,9 @@ import {
   writeFailed
 } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Delivery } from "@effectmq/queues/Queue"
-import { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
+import { mayPrefetch } from "@effectmq/runtime/memory/mayPrefetch"
+import { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { binderOf } from "./topology/Binders.js"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -87,11 +89,12 @@ const publish = (
 }
 
 /** Answers how to cancel. @throws where the queue cannot be consumed */
-const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() => void) => {
+const consume = (host: VirtualHost, name: string, consumer: QueueConsumer, share: Allowance): (() => void) => {
   const { queue } = host.queueNamed(name, nobody)
   if (queue.kind === "stream") throw new Error(`queue '${name}' is a stream: read its topic`)
   const held = new Set<Delivery>()
-  const room = new PrefetchRoom(() => subscription?.resume())
+  const taken = new Allowance(() => share.bytesMax)
+  const resume = (): void => subscription?.resume()
   const deliver = (queued: AmqpMessage, _: boolean, given: Delivery | undefined) => {
     const message = as091(queued)
     const delivery = given as Delivery
@@ -101,17 +104,17 @@ const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() 
     const content = { payload, headers: toHeaders(properties), isDurable: persistent, amqp: toPlain(properties) }
     held.add(delivery)
     const sizeBytes = payload.length + message.properties.length
-    room.take(sizeBytes)
+    taken.take(sizeBytes)
     const acknowledge = () => {
       if (!held.delete(delivery)) return
       queue.ack(delivery)
-      room.settle(sizeBytes)
+      taken.release(sizeBytes)
     }
     consumer.deliver({ exchange, routingKey, content, acknowledge })
   }
   const subscription = queue.consume(
     {
-      hasRoom: () => room.hasRoom(),
+      hasRoom: () => mayPrefetch(taken, held.size, resume),
       deliver,
       cancelled: (reason) => consumer.ended(`queue '${name}' ended the consumer: ${reason}`)
     },
@@ -131,6 +134,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
     const publisher = Option.getOrUndefined(yield* Effect.serviceOption(BrokerPublisher))
     if (publisher === undefined) return
     const { context } = operatorAccess
+    const { prefetch } = (yield* MemoryBudget).of
     const run = yield* FiberSet.makeRuntime<never>()
     const withHost = (tenant: string, failed: PublishDone, use: (host: VirtualHost) => void): void => {
       const attempt = (host: VirtualHost | undefined) => {
@@ -159,7 +163,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
           (failure) => consumer.ended(failure?.reason ?? ""),
           (host) => {
             if (isCancelled) return
-            const stop = consume(host, queue, consumer)
+            const stop = consume(host, queue, consumer, prefetch)
             const timer = setInterval(
               () => hosts.get(tenant) === host || consumer.ended("the virtual host has moved"),
               homeCheckMs

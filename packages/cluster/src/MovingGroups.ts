@@ -5,6 +5,7 @@
  *
  * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
  */
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Semaphore from "effect/Semaphore"
 import { acceptOwner } from "@effectmq/journal/replica/acceptOwner"
 import { DiskPace } from "@effectmq/journal/replica/DiskPace"
@@ -90,6 +91,7 @@ const settleMsMax = 10_000
 
 const make = (options: MovingGroupsOptions) =>
   Effect.gen(function* () {
+    const budget = yield* MemoryBudget
     const { groups = 2, nodeId, processOf, rack, rebuildAfterMs = 300_000, replicas = 3, stores } = options
     const metadata = yield* Metadata
     const engines = yield* ShardEngines
@@ -170,6 +172,7 @@ const make = (options: MovingGroupsOptions) =>
       }
       const volatileEngines = local.filter(({ name }) => name === "memory")
       const replica: Replica = new Replica({
+        budget,
         groupId,
         engines: local.filter((one) => !volatileEngines.includes(one)),
         volatileEngines,

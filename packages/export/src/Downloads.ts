@@ -2,12 +2,12 @@
  * Shares a node's exports between tenants and addresses. Each export holds a few groups of records in memory, so their number is limited,
  * and a client that has stopped reading loses its turn.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { addressOf } from "@effectmq/admin/callers/AdminGuard"
 import { disconnect } from "@effectmq/admin/http/disconnect"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { affordableExports } from "./exportMemory.js"
@@ -15,7 +15,7 @@ import { affordableExports } from "./exportMemory.js"
 /** A client may pause for `idleMsMax`, but only for `contendedIdleMsMax` while another export waits for its turn. */
 const idleMsMax = 10 * 60_000
 const contendedIdleMsMax = 10_000
-/** A paused export also keeps the encoder's thread, so it ends this soon while the node sheds its stalled clients. */
+/** A paused export also keeps the encoder's thread, so it ends this soon while the node slows its clients. */
 const sheddingIdleMsMax = 2000
 const waitMsMax = 2 * contendedIdleMsMax
 const checkEveryMs = 500
@@ -39,8 +39,11 @@ export class Downloads {
   private readonly waitingByTenant = new Map<string, number>()
   private readonly runningByTenant = new Map<string, number>()
 
-  constructor(private readonly wishedMax = 8) {
-    this.runningMax = Math.min(wishedMax, affordableExports())
+  constructor(
+    private readonly budget: Budget,
+    private readonly wishedMax = 8
+  ) {
+    this.runningMax = Math.min(wishedMax, affordableExports(budget))
     this.runningPerTenantMax = Math.ceil(this.runningMax / 2)
     this.queue = new FairQueue({ runningMax: this.runningMax, runningPerTenantMax: this.runningPerTenantMax })
   }
@@ -60,7 +63,7 @@ export class Downloads {
   }
 
   private idleMsMaxOf(tenant: string): number {
-    if (processMemory.stage >= memoryStage.shedding) return sheddingIdleMsMax
+    if (this.budget.of.pausedExports.isFull) return sheddingIdleMsMax
     return this.isContended(tenant) ? contendedIdleMsMax : idleMsMax
   }
 

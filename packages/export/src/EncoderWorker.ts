@@ -4,7 +4,7 @@
  */
 import { Worker } from "node:worker_threads"
 import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { threadShares, youngGenerationMebibytes } from "@effectmq/runtime/memory/threadShares"
 import type { Answer, Called, EncoderCall } from "./EncoderCalls.js"
 
 const graceMs = 1000
@@ -13,10 +13,9 @@ const graceMs = 1000
 const script = new URL(import.meta.url.endsWith(".ts") ? "../dist/encoderThread.js" : "./encoderThread.js", import.meta.url)
 
 const startThread = (): Worker => {
-  const { isAmple, limitBytes, workingBytes } = processMemory
-  const resourceLimits = { maxOldGenerationSizeMb: 1024, ...(!isAmple && { maxYoungGenerationSizeMb: 3 }) }
+  const resourceLimits = { maxOldGenerationSizeMb: 1024, maxYoungGenerationSizeMb: youngGenerationMebibytes() }
   // The thread works while the main thread does, so it gets only a part of the budget.
-  return new Worker(script, { execArgv: [], resourceLimits, workerData: { limitBytes, workingBytes: workingBytes / 2 } })
+  return new Worker(script, { execArgv: [], resourceLimits, workerData: { decoding: threadShares.decoding / 2 } })
 }
 
 export class EncoderWorker {

@@ -13,6 +13,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
@@ -93,7 +94,8 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
   )
 }
 
-const encoderOf = (options: FileEncoder.FileOptions) => FileEncoder.make({ ...options, footerBytesMax: footerBytesMax() })
+const encoderOf = (options: FileEncoder.FileOptions) =>
+  Effect.flatMap(MemoryBudget, (budget) => FileEncoder.make({ ...options, footerBytesMax: footerBytesMax(budget) }))
 
 export const stream = (
   topic: Topic,
@@ -101,26 +103,29 @@ export const stream = (
   options: { readonly format: ExportFormat } & Pick<FileEncoder.ColumnOptions, "subject" | "version">
 ): Stream.Stream<Uint8Array, FileEncoder.ExportError, Metadata | ShardEngines> =>
   Stream.unwrap(
-    Effect.map(encoderOf({ ...options, tenant: topic.tenant, topic: topic.name }), (encoder) => {
-      const group: Array<TopicRecord> = []
-      let bytes = 0
-      const fullGroups = (records: ReadonlyArray<TopicRecord>) =>
-        records.flatMap((record) => {
-          group.push(record)
-          bytes += decodedSizeOf(record)
-          if (bytes < groupBytes()) return []
-          bytes = 0
-          return [group.splice(0)]
-        })
-      return Stream.fromIterable(ranges).pipe(
-        Stream.flatMap((range) => recordsOf(topic, range)),
-        Stream.map(fullGroups),
-        Stream.flattenIterable,
-        Stream.concat(Stream.sync(() => group)),
-        Stream.buffer({ capacity: 1 }),
-        Stream.mapEffect(encoder.write),
-        Stream.concat(Stream.fromEffect(encoder.end)),
-        Stream.filter(({ length }) => length > 0)
-      )
-    })
+    Effect.map(
+      Effect.all([encoderOf({ ...options, tenant: topic.tenant, topic: topic.name }), MemoryBudget]),
+      ([encoder, budget]) => {
+        const group: Array<TopicRecord> = []
+        let bytes = 0
+        const fullGroups = (records: ReadonlyArray<TopicRecord>) =>
+          records.flatMap((record) => {
+            group.push(record)
+            bytes += decodedSizeOf(record)
+            if (bytes < groupBytes(budget)) return []
+            bytes = 0
+            return [group.splice(0)]
+          })
+        return Stream.fromIterable(ranges).pipe(
+          Stream.flatMap((range) => recordsOf(topic, range)),
+          Stream.map(fullGroups),
+          Stream.flattenIterable,
+          Stream.concat(Stream.sync(() => group)),
+          Stream.buffer({ capacity: 1 }),
+          Stream.mapEffect(encoder.write),
+          Stream.concat(Stream.fromEffect(encoder.end)),
+          Stream.filter(({ length }) => length > 0)
+        )
+      }
+    )
   )

@@ -3,11 +3,11 @@
  */
 import { getHeapStatistics } from "node:v8"
 import { parentPort, workerData } from "node:worker_threads"
-import { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
+import { DecodingRoom, valueBytes } from "@effectmq/runtime/memory/DecodingRoom"
 import { type Collector, exposeCollector } from "@effectmq/runtime/memory/exposeCollector"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { threadShares, setThreadShares } from "@effectmq/runtime/memory/threadShares"
 import { arrowSink } from "./arrowSink.js"
 import { Columns, type Row, type Sink } from "./Columns.js"
 import { columnTypeOf } from "./ColumnType.js"
@@ -18,22 +18,21 @@ import { jsonLinesSink } from "./jsonLinesSink.js"
 import { parquetSink } from "./parquetSink.js"
 import { ValueReader } from "./ValueReader.js"
 
-Object.assign(processMemory, workerData)
+setThreadShares(workerData)
 
 const sinkByFormat: Record<ExportFormat, typeof parquetSink> = { parquet: parquetSink, arrow: arrowSink, jsonl: jsonLinesSink }
 const nothing = new Uint8Array(0)
 
 /** Cells of one row group: a wide schema of small records gets more groups, not more memory. */
-const cellsMax = processMemory.capped(1_000_000, 1 / 512)
+const cellsMax = Math.min(1_000_000, Math.floor(threadShares.decoding / valueBytes.object))
 
 let collect: Collector | undefined
 let collectedBytes = 0
 
 /** The main thread cannot collect this thread's garbage, and V8 would let it grow to several times the live data. */
 const collectIfGrown = (): void => {
-  if (processMemory.isAmple) return
   const heldBytes = ({ external_memory, used_heap_size } = getHeapStatistics()) => used_heap_size + external_memory
-  if (heldBytes() - collectedBytes < processMemory.workingBytes / 8) return
+  if (heldBytes() - collectedBytes < threadShares.decoding) return
   collect ??= exposeCollector()
   collect?.()
   // V8 counts dead buffers until the next collection begins.
@@ -64,7 +63,7 @@ class File {
       const headers = cursor.headers()
       const record = { partition: partitions[at], offset: offsets[at], timestampMs: timestampsMs[at], key, value, headers }
       rows.push(this.columns.rowOf(record, value && this.values?.read(value, headers), this.sink))
-      const hasManyValues = DecodingRoom.totalBytes - decodedBeforeBytes >= DecodingRoom.bytesMax
+      const hasManyValues = DecodingRoom.totalBytes - decodedBeforeBytes >= threadShares.decoding
       if (!hasManyValues && rows.length * this.columns.cellCount < cellsMax && at < offsets.length - 1) continue
       parts.push(this.sink.write(rows.splice(0)))
       decodedBeforeBytes = DecodingRoom.totalBytes

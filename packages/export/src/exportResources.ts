@@ -1,6 +1,7 @@
 /**
  * `/topics/:name/export` of the admin API. What it needs is loaded by the first request.
  */
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { disconnect } from "@effectmq/admin/http/disconnect"
@@ -73,7 +74,7 @@ const planOf = (wished: typeof PlanQuery.Type) =>
 /** `runningMax` limits the exports that run at a time. The default is 8. */
 export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resources, never, ShardEngines | Metadata> =>
   Effect.map(Effect.context<ShardEngines | Metadata>(), (context) => {
-    const downloads = new Downloads(runningMax)
+    const downloads = new Downloads(Context.get(context, MemoryBudget), runningMax)
     const inNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
       Effect.updateContext(
         effect,

@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
@@ -7,6 +7,8 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Downloads } from "../src/Downloads.js"
+
+const budget = new Budget()
 
 /** A download whose content never ends. The client either reads all that there is, or stops at the first piece. */
 const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses") =>
@@ -36,7 +38,7 @@ const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses")
 
 it.effect("a paused download gives up its turn only when another waits, and a tenant cannot take all turns", () =>
   Effect.gen(function* () {
-    const downloads = new Downloads()
+    const downloads = new Downloads(budget)
     const paused = yield* start(downloads, "a", "pauses")
     const reading = yield* Effect.replicateEffect(start(downloads, "a", "reads"), 3)
     const other = yield* start(downloads, "b", "reads")
@@ -54,7 +56,7 @@ it.effect("a paused download gives up its turn only when another waits, and a te
 
 it.effect("a paused download keeps its turn while an export waits only for the limit of another tenant", () =>
   Effect.gen(function* () {
-    const downloads = new Downloads()
+    const downloads = new Downloads(budget)
     const paused = yield* start(downloads, "a", "pauses")
     yield* Effect.replicateEffect(start(downloads, "b", "reads"), 5)
     yield* Effect.replicateEffect(start(downloads, "c", "reads"), 3)
@@ -69,7 +71,7 @@ it.effect("a paused download keeps its turn while an export waits only for the l
 
 it.effect("an export beyond the configured number is refused with the name of the setting", () =>
   Effect.gen(function* () {
-    const downloads = new Downloads(1)
+    const downloads = new Downloads(budget, 1)
     yield* start(downloads, "a", "reads")
     const { fiber } = yield* start(downloads, "b", "reads")
     yield* TestClock.adjust("20 seconds")
@@ -79,9 +81,9 @@ it.effect("an export beyond the configured number is refused with the name of th
 
 it.effect("a small node runs fewer exports, and names its budget when it refuses one", ({ onTestFinished }) =>
   Effect.gen(function* () {
-    Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
-    onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
-    const downloads = new Downloads()
+    budget.update({ limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
+    onTestFinished(() => budget.update({ limitBytes: Number.POSITIVE_INFINITY, workingBytes: Number.POSITIVE_INFINITY }))
+    const downloads = new Downloads(budget)
     yield* Effect.replicateEffect(start(downloads, "a", "reads"), 2)
     const { fiber } = yield* start(downloads, "a", "reads")
     yield* TestClock.adjust("20 seconds")
@@ -91,10 +93,10 @@ it.effect("a small node runs fewer exports, and names its budget when it refuses
 
 it.effect("a paused download ends while the node sheds stalled clients", ({ onTestFinished }) =>
   Effect.gen(function* () {
-    const downloads = new Downloads()
+    const downloads = new Downloads(budget)
     const [paused, reading] = [yield* start(downloads, "a", "pauses"), yield* start(downloads, "a", "reads")]
-    processMemory.stage = memoryStage.shedding
-    onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+    budget.update({ stage: memoryStage.shedding })
+    onTestFinished(() => budget.update({ stage: memoryStage.normal }))
     yield* TestClock.adjust("3 seconds")
     expect([paused.state.isDisconnected, reading.state.isDisconnected]).toEqual([true, false])
   })

@@ -2,7 +2,8 @@
 import { framed } from "@effectmq/registry/payloads/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
 import { parseSchema } from "@effectmq/registry/formats/parseSchema"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { Columns } from "../src/Columns.js"
 import { columnTypeOf } from "../src/ColumnType.js"
@@ -120,8 +121,8 @@ it("a small node keeps the raw value of a payload with too many cells, and does 
   const payload = parseSchema(list).encode({ x: Array(100_000).fill(0) }, false)
   const readBare = (others: ReadonlyArray<SchemaSource>) => readerOf(list, { framing: "bare", others }).read(payload, [])
   expect(readBare([])).toMatchObject({ hasLoss: false })
-  Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
-  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * 2 ** 20 }))
+  onTestFinished(() => takeThreadSharesFrom(noBudget))
   expect(readBare([])).toBeUndefined()
   expect(readBare([x({ type: "fixed", name: "F", size: payload.length })])).toBeUndefined()
 })

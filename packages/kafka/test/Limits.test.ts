@@ -1,14 +1,16 @@
 /**
  * What one client may cost: counts in requests, work per turn, and memory.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
-import { afterEach, describe, expect, it, onTestFinished } from "vitest"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { afterEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { defaultGroupLimits } from "../src/options/GroupCoordinatorLimits.js"
 import { limits } from "../src/limits.js"
 import { buildBatch, splitBatches } from "./support/batches.js"
 import { batchOf, type Fields, KafkaWorld, produceOf, type TestClient, until, type WorldOptions } from "./support/KafkaWorld.js"
+
+const budget = new Budget()
 
 const mebibyte = 1024 * 1024
 let world: KafkaWorld
@@ -86,14 +88,12 @@ describe("a batch that unpacks to much", () => {
   })
 
   it("is refused beyond an eighth of a small node's working memory, but a stored one is still read", async () => {
-    const client = await open()
+    const client = await open({ budget })
     const produce = async (sizeBytes: number) =>
       (await client.call("Produce", 9, produceOf("t", zstdOf(sizeBytes)))).responses[0].partitionResponses[0].errorCode
-    const none = Number.POSITIVE_INFINITY
-    onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none }))
-    Object.assign(processMemory, { limitBytes: 2048 * mebibyte, workingBytes: 80 * mebibyte })
+    budget.update({ workingBytes: 1500 * mebibyte })
     expect(await produce(12 * mebibyte)).toBe(0)
-    processMemory.limitBytes = 256 * mebibyte
+    budget.update({ workingBytes: 80 * mebibyte })
     expect([await produce(12 * mebibyte), await produce(8 * mebibyte)]).toEqual([ErrorCode.messageTooLarge, 0])
     const { batches } = await world.run((await world.shard("t")).read(0, { bytesMax: 1 }))
     expect((await decompressBatchAsync(batches[0])).length).toBeGreaterThan(12 * mebibyte)

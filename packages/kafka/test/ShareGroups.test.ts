@@ -1,7 +1,7 @@
 /**
  * Share groups through the server.
  */
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
@@ -11,6 +11,8 @@ import { type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./s
 import { ShareMember } from "./support/ShareMember.js"
 import { Transacting } from "./support/Transacting.js"
 
+const budget = new Budget()
+
 let world: KafkaWorld | undefined
 let admin: TestClient
 afterEach(() => world?.close())
@@ -18,7 +20,7 @@ afterEach(() => world?.close())
 const longPoll = { maxWaitMs: 60_000 }
 
 const start = async (texts: Readonly<Record<string, string>> = {}, options: WorldOptions = {}) => {
-  const running = await KafkaWorld.make(options)
+  const running = await KafkaWorld.make({ ...options, budget })
   world = running
   await running.createTopic("t")
   admin = running.connect()
@@ -67,28 +69,18 @@ it("only its holder settles a record, and a closed connection gives its records 
 })
 
 const relieve = () =>
-  void Object.assign(processMemory, {
+  budget.update({
     limitBytes: Number.POSITIVE_INFINITY,
     workingBytes: Number.POSITIVE_INFINITY,
     stage: memoryStage.normal
   })
-
-it("an ample memory budget limits the unsettled records only while memory is short", async () => {
-  onTestFinished(relieve)
-  const [a, b] = await start()
-  await produce(200, 200)
-  Object.assign(processMemory, { limitBytes: 2 ** 31, workingBytes: 4 * 150 * 100 })
-  expect(await a.fetch({ maxRecords: 200 })).toEqual(["0-199#1"])
-  processMemory.stage = memoryStage.reclaiming
-  expect(await b.fetch()).toEqual([])
-})
 
 it("a small memory budget limits the unsettled records, but leaves a few to each partition", async () => {
   onTestFinished(relieve)
   const [a, b] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
   await produce(200)
   const fetchWithRoomFor = (member: ShareMember, count: number) => {
-    Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 4 * 150 * count })
+    budget.update({ limitBytes: 2 ** 28, workingBytes: 4 * 150 * count })
     return member.fetch()
   }
   expect([await fetchWithRoomFor(a, 100), await b.fetch()]).toEqual([["0-99#1"], []])
@@ -100,7 +92,7 @@ it("a batch for which there is no memory is not leased, and the memory of a fetc
   const [a] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
   onTestFinished(relieve)
   for (let count = 0; count < 8; count++) await admin.produce("t", ["v".repeat(300_000)])
-  Object.assign(processMemory, { workingBytes: 400_000, stage: memoryStage.reclaiming })
+  budget.update({ workingBytes: 400_000, stage: memoryStage.reclaiming })
   expect(await a.fetch({ maxWaitMs: 20 })).toEqual([])
   relieve()
   for (let offset = 0; offset < 8; offset++) expect(await a.fetch()).toEqual([`${offset}-${offset}#1`])

@@ -5,6 +5,7 @@ import type { Confirmed } from "@effectmq/cluster/ownership/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { CoordinatorLog } from "../src/groups/CoordinatorLog.js"
 import type { Command } from "../src/transactions/core/decide.js"
@@ -26,6 +27,7 @@ const coordinating = () => {
   const proofs: Array<Confirmed> = []
   const deliveries: Array<() => void> = []
   const coordinator = new TransactionCoordinator(new CoordinatorLog(shard, time), {
+    memory: noBudget.of.transactions,
     time,
     ownership: { confirm: (done) => void proofs.push(done) },
     options: () => defaultTransactionOptions,

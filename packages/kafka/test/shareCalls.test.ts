@@ -3,7 +3,6 @@
  */
 import * as Latch from "effect/Latch"
 import { MemoryAccount, AccountPool } from "@effectmq/network/budgets/AccountPool"
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
@@ -94,15 +93,13 @@ it("only the consumer whose turn it is reserves memory for a read, and no more t
   await Promise.all(all)
 })
 
-it("on a node with ample memory, a fetch reserves only while memory is short", () => {
-  onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+it("a fetch reserves only what fits, and gives back what it does not need", () => {
   const account = new MemoryAccount([new AccountPool(() => 10_000)])
   const memory = new AnswerMemory(account)
-  expect(memory.growTo(20_000)).toBe(true)
-  memory.shrinkTo(5000)
-  expect(account.bytes).toBe(0)
-  processMemory.stage = memoryStage.reclaiming
+
   expect([memory.growTo(20_000), memory.growTo(8000), memory.freeBytes]).toEqual([false, true, 2000])
+  memory.shrinkTo(5000)
+  expect(account.bytes).toBe(5000)
 })
 
 it("a tenant whose calls do not end leaves places for other tenants", () => {

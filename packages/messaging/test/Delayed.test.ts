@@ -1,13 +1,15 @@
 /** Delayed messages that were received while the clock was ahead, or that came with a source id. */
 import { expect, it } from "@effect/vitest"
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { onTestFinished, vi } from "vitest"
 import { Delayed } from "../src/delayed/Delayed.js"
 import { Message } from "../src/messages/Message.js"
+
+const budget = new Budget()
 
 const minuteMs = 60_000
 const aheadMs = 400 * 24 * 60 * minuteMs
@@ -79,11 +81,13 @@ it("messages that fall due together are published a thousand in a turn, and canc
 
 it("all stores share one bound on due messages, and stalled ones do not stop the others", () => {
   const [time, mebibyte] = [new ManualTime(), 1024 * 1024]
-  processMemory.workingBytes = 320 * mebibyte
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  budget.update({ workingBytes: 320 * mebibyte })
+  onTestFinished(() => budget.update({ workingBytes: Number.POSITIVE_INFINITY }))
   const payload = Buffer.alloc(mebibyte)
   const stores = Array.from({ length: 8 }, () => {
-    const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 100, bytesMax: 1e9 }))
+    const delayed = Effect.runSync(
+      Effect.provideService(Delayed.open(new ManualShard(), time, { countMax: 100, bytesMax: 1e9 }), MemoryBudget, budget)
+    )
     onTestFinished(() => delayed.stop())
     const message = new Message("alarm", payload, 0, mebibyte, 1, false, undefined, time.nowMs(), 0, "sensor", undefined)
     for (let count = 0; count < 15; count++) delayed.schedule(message, time.nowMs(), undefined, 0)

@@ -1,4 +1,5 @@
 /** The queue of messages for crowds counts the memory that their snapshots really keep alive. */
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { expect, it } from "vitest"
 import { RouteTable } from "../src/routing/core/RouteTable.js"
 import { Slices } from "../src/scheduling/Slices.js"
@@ -22,7 +23,8 @@ const open = () => {
     counters,
     (publisher) => void paused.add(publisher),
     new CrowdSnapshots(routes, () => defaultBroadcastLimits),
-    () => defaultBroadcastLimits
+    () => defaultBroadcastLimits,
+    noBudget.of.broadcasts
   )
   const subscribers = Array.from(
     { length: count },

@@ -5,6 +5,7 @@
  * A node whose store is empty first asks the others whether they know it (membership/Introduction). If they know it with a store that
  * it has lost, the leader rebuilds that store (recovery/StoreRebuild).
  */
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { leadershipOf } from "./commands/leadershipOf.js"
 import * as RaftNode from "@effectmq/raft/RaftNode"
 import { defaultOptions as raftDefaults, type RaftNodeOptions } from "@effectmq/raft/RaftNodeOptions"
@@ -205,7 +206,7 @@ export const make = (
       const byNodesMs = nodeLiveness.passedMs(nodeIds, uptimeMs)
       return byNodesMs === undefined ? undefined : Math.min(byNodesMs, clock.nowMs() - clock.postponedMs())
     }
-    const machine = new MetadataMachine({ ...machineDefaults, ...options.machine }, complain, { passedMs })
+    const machine = new MetadataMachine({ ...machineDefaults, ...options.machine }, complain, { passedMs }, yield* MemoryBudget)
     const readTimeoutMs = options.syncMsMax ?? syncMsMax
     const raft = yield* RaftNode.make(
       { ...raftDefaults, readTimeoutMs, ...options.raft, nodeId, initialMembers, contacts },

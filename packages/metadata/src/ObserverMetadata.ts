@@ -9,6 +9,7 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import { FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import { version } from "@effectmq/schemas/Version"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -89,7 +90,7 @@ export const make = (
     const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope, { startImmediately: true }))
     const { nodeId } = options.node
-    const replica = new Replica(budgetedEntriesLimits)
+    const replica = new Replica(budgetedEntriesLimits(yield* MemoryBudget))
     const view = new ImageView()
     let problemFound: string | undefined
     let fault: MetadataUnavailable | undefined

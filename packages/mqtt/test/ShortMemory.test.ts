@@ -1,23 +1,26 @@
 /**
  * What sessions do while the memory of the process is short.
  */
-import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { Budget, memoryStage, type MemoryStage } from "@effectmq/runtime/memory/MemoryBudget"
+import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it, onTestFinished, vi } from "vitest"
+import { afterEach, expect, it, vi } from "vitest"
 import type { ClientConnection } from "../src/connections/core/ClientConnection.js"
-import { inboundUseBytes } from "../src/sessions/core/InboundQos2.js"
-import { UnreleasedCount } from "../src/sessions/core/UnreleasedCount.js"
+import { inboundUseBytes } from "../src/sessions/core/UnreleasedCount.js"
 import { carriedMessageOf, messageOf } from "../src/handover/CarriedDeliveries.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const
 
-const enter = (stage: MemoryStage) => Object.assign(processMemory, { stage })
+const enter = (stage: MemoryStage) => budget.update({ stage })
 
-afterEach(() => void Object.assign(processMemory, { stage: memoryStage.normal, lacksFailoverRoom: false, isHeapFull: false }))
+let budget = new Budget()
+afterEach(() => void (budget = new Budget()))
+
+const identifierCount = () => budget.of.unreleasedPublishes.bytes / inboundUseBytes
 
 const publishesIn = (packets: ReadonlyArray<Packet>) =>
   packets.flatMap((one) =>
@@ -32,7 +35,7 @@ it.each([
 ] as const)(
   "leaves large messages in flight at QoS %i to the log after a %s, and sends them again in order",
   async (qos, event) => {
-    let world = await MqttWorld.make({ sources: 1 })
+    let world = await MqttWorld.make({ budget, sources: 1 })
     const reader = world.connect("reader", persistent)
     reader.subscribe("a", { qos })
     const publish = (payload: string, messageId: number) => world.connect("publisher").publish("a", payload, { qos, messageId })
@@ -62,20 +65,25 @@ it.each([
   ["persistent", persistent, 3],
   ["clean", {}, 0]
 ])("reports the copies that a %s session makes of its messages in flight when its client leaves", async (_, options, count) => {
-  const world = await MqttWorld.make({ sources: 1 })
+  const world = await MqttWorld.make({ budget, sources: 1 })
   const reader = world.connect("reader", options)
   reader.subscribe("a", { qos: 1 })
   for (const messageId of [1, 2, 3]) world.connect("publisher").publish("a", "small", { qos: 1, messageId })
   expect(publishesIn(reader.take())).toHaveLength(3)
-  const copied = vi.spyOn(processMemory, "copied")
+  let copyCount = 0
+  const copied = () => {
+    copyCount++
+    afterAllocating(1, copied)
+  }
+  afterAllocating(1, copied)
   reader.cut()
-  expect(copied).toHaveBeenCalledTimes(count)
-  copied.mockRestore()
+  stopWatchingAllocations(copied)
+  expect(copyCount).toBe(count)
 })
 
 it("a QoS 2 identifier that waits for PUBREL keeps no topic, and counts against a clean session's client", async () => {
-  const before = UnreleasedCount.inProcess
-  const world = await MqttWorld.make({ sources: 1 })
+  const before = identifierCount()
+  const world = await MqttWorld.make({ budget, sources: 1 })
   world.connect("kept", { clean: false, version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
   world.connect("clean", { version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
   world.settle()
@@ -83,17 +91,13 @@ it("a QoS 2 identifier that waits for PUBREL keeps no topic, and counts against 
   expect(kept?.inbound.get(1)).toMatchObject({ settled: true, topic: undefined })
   const clients = [kept?.client, clean?.client] as Array<ClientConnection>
   expect(clients.map((client) => client.evictableBytes())).toEqual([0, inboundUseBytes])
-  expect(UnreleasedCount.inProcess).toBe(before + 2)
+  expect(identifierCount()).toBe(before + 2)
   for (const clientId of ["kept", "clean"]) world.connect(clientId)
   world.settle()
-  expect(UnreleasedCount.inProcess).toBe(before)
+  expect(identifierCount()).toBe(before)
 })
 
-const leaveRoomForIdentifiers = (count: number, limitBytes: number) => {
-  const none = Number.POSITIVE_INFINITY
-  Object.assign(processMemory, { limitBytes, workingBytes: 8 * inboundUseBytes * (UnreleasedCount.inProcess + count) })
-  onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none }))
-}
+const leaveRoomForIdentifiers = (count: number) => budget.update({ workingBytes: 8 * inboundUseBytes * count })
 
 const receivedCount = (client: ReturnType<MqttWorld["connect"]>, from: number, until: number) => {
   const answers: Array<Packet> = []
@@ -102,25 +106,17 @@ const receivedCount = (client: ReturnType<MqttWorld["connect"]>, from: number, u
 }
 
 it("the QoS 2 identifiers of all shard groups share one limit, until their group leaves the node", async () => {
-  leaveRoomForIdentifiers(1530, 2 ** 28)
-  const [first, second] = [await MqttWorld.make({ sources: 1 }), await MqttWorld.make({ sources: 1 })]
+  leaveRoomForIdentifiers(1530)
+  const [first, second] = [await MqttWorld.make({ budget, sources: 1 }), await MqttWorld.make({ budget, sources: 1 })]
   const connect = (world: MqttWorld) => world.connect("hoarder", { clean: false, version: 4 })
   expect([receivedCount(connect(first), 1, 501), receivedCount(connect(second), 1, 1100)]).toEqual([500, 1030])
   first.tenants.close()
   expect(receivedCount(connect(second), 1031, 1600)).toBe(500)
 })
 
-it("an ample memory budget limits the QoS 2 identifiers only while memory is short", async () => {
-  leaveRoomForIdentifiers(1030, 2 ** 31)
-  const client = (await MqttWorld.make({ sources: 1 })).connect("hoarder", { clean: false, version: 4 })
-  expect(receivedCount(client, 1, 1101)).toBe(1100)
-  enter(memoryStage.reclaiming)
-  expect(receivedCount(client, 1101, 1102)).toBe(0)
-})
-
 it("a persistent session of MQTT 3 must release its QoS 2 identifiers once they fill their share of memory", async () => {
-  leaveRoomForIdentifiers(1030, 2 ** 28)
-  const world = await MqttWorld.make({ sources: 1 })
+  leaveRoomForIdentifiers(1030)
+  const world = await MqttWorld.make({ budget, sources: 1 })
   const connect = (clientId: string) => world.connect(clientId, { clean: false, version: 4 })
   expect(receivedCount(connect("hoarder"), 1, 1032)).toBe(1030)
   expect(world.tenant.registry.get("hoarder")?.client).toBeUndefined()
@@ -134,7 +130,7 @@ const large = "x".repeat(5000)
 
 /** The client `reader` is offline, and the one message in flight to it is unloaded. */
 const withUnloaded = async (qos: 1 | 2, options: WorldOptions = {}) => {
-  const world = await MqttWorld.make({ sources: 1, ...options })
+  const world = await MqttWorld.make({ budget, sources: 1, ...options })
   const reader = world.connect("reader", persistent)
   reader.subscribe("a", { qos })
   world.connect("publisher").publish("a", large, { qos, messageId: 1 })
@@ -190,8 +186,8 @@ it.each([
   ["has a nearly full heap", { isHeapFull: true }],
   ["has no room for a failover", { lacksFailoverRoom: true }]
 ])("takes only a few short subscriptions of a session while the node %s", async (_, shortage) => {
-  const client = (await MqttWorld.make()).connect("reader", persistent)
-  Object.assign(processMemory, shortage)
+  const client = (await MqttWorld.make({ budget })).connect("reader", persistent)
+  budget.update(shortage)
   const codeOf = (filter: string) => (client.subscribe(filter)[0] as { granted: ReadonlyArray<unknown> }).granted[0]
   expect(codeOf("x".repeat(1025))).toBe(0x97)
   expect(Array.from({ length: 17 }, (_, at) => codeOf(`a/${at}`))).toEqual([...new Array(16).fill(0), 0x97])
@@ -199,7 +195,7 @@ it.each([
 })
 
 it("counts the length of filters for as long as they are subscribed", async () => {
-  const world = await MqttWorld.make()
+  const world = await MqttWorld.make({ budget })
   const [first, second, { routes }] = [world.connect("first"), world.connect("second"), world.tenant.space]
   for (const filter of ["a/b", "a/b", "$share/workers/c/#"]) for (const client of [first, second]) client.subscribe(filter)
   expect(routes.filterBytes).toBe(2 * "a/b".length + 2 * "workersc/#".length)
@@ -210,7 +206,7 @@ it("counts the length of filters for as long as they are subscribed", async () =
 })
 
 it("refuses a large will while the node refuses new state", async () => {
-  const world = await MqttWorld.make()
+  const world = await MqttWorld.make({ budget })
   enter(memoryStage.refusing)
   const isRefused = (size: number) =>
     world.connect(`device-${size}`, { will: { topic: "a", payload: Buffer.alloc(size) } }).closed

@@ -1,6 +1,7 @@
 import { Worker } from "node:worker_threads"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { inThread } from "../src/inspection/inThread.js"
@@ -21,7 +22,7 @@ const avro = (count: number) => {
 afterEach(() => {
   emptyCaches()
   terminate.mockClear()
-  processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY
+  takeThreadSharesFrom(noBudget)
 })
 
 it("emptying the caches ends an idle thread, and does not disturb a call", async () => {
@@ -39,7 +40,7 @@ it("emptying the caches ends an idle thread, and does not disturb a call", async
 })
 
 it("a small node compares many schemas of the largest size, and keeps no thread that has grown", async () => {
-  Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * mebibyte }))
   for (let count = 5500; count < 5510; count++) {
     const earlier = [{ version: 1, source: avro(count) }]
     const comparing = { earlier, compatibility: "BACKWARD" as const, isStrict: true, stepsBefore: 0 }
@@ -60,14 +61,14 @@ it.each([
     Buffer.concat([Buffer.from([0xa0, 0xef, 0x0f]), Buffer.alloc(130_001)])
   ]
 ])("a small node refuses to show a record that becomes %s, and takes the next call", async (_, schema, payload) => {
-  Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * mebibyte }))
   const shown = inThread("show", { ...schema, dependencies: [] }, payload, 0, false, undefined)
   expect(JSON.stringify(await Effect.runPromise(Effect.catch(shown, Effect.succeed))).slice(0, 500)).toContain("node.memoryBytes")
   await Effect.runPromise(inThread("verify", avro(1)))
 })
 
 it("a small node refuses a short record that stands for millions of objects", async () => {
-  Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * mebibyte }))
   const empty = { type: "record", name: "Empty", fields: [] }
   const fields = [
     { name: "padding", type: { type: "fixed", name: "Padding", size: 200_000 } },

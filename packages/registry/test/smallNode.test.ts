@@ -1,13 +1,14 @@
 /** What a node with a budget of 256 MiB decodes. */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
+import { Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import { afterEach, expect, it } from "vitest"
 import { parseSchema } from "../src/formats/parseSchema.js"
 
-const useSmallNode = () => Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
+const useSmallNode = () => takeThreadSharesFrom(new Budget({ workingBytes: 80 * 2 ** 20 }))
 
 afterEach(() => {
-  processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY
+  takeThreadSharesFrom(noBudget)
 })
 
 const decode = (type: SchemaType, schema: string, payload: Buffer) =>

@@ -4,6 +4,7 @@
 import type { ProtocolListener } from "@effectmq/admin/protocols/ProtocolListeners"
 import * as FixedPlacement from "@effectmq/cluster/placement/FixedPlacement"
 import { listenForClients } from "@effectmq/cluster/nodes/listenForClients"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { makeConsumers } from "./consumers/Consumers.js"
 import { makeMembers } from "./consumers/Members.js"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
@@ -80,6 +81,7 @@ const sampleRates = (received: { readonly value: number }, delivered: { readonly
 
 const makeBroker = (settings: Live<Settings>) =>
   Effect.gen(function* () {
+    const budget = yield* MemoryBudget
     const metadata = yield* Metadata
     const meters = yield* Meters
     const messaging = yield* Messaging
@@ -146,7 +148,8 @@ const makeBroker = (settings: Live<Settings>) =>
           action,
           target
         }),
-      runs: new RecordRuns(systemTime),
+      budget,
+      runs: new RecordRuns(systemTime, budget.of.recordRuns),
       run: (request, done) => {
         const fiber = runFork(Effect.suspend(request))
         fiber.addObserver((exit) => {

@@ -1,4 +1,5 @@
 import { workUnitsPerTurn } from "@effectmq/network/budgets/ConnectionBudget"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { expect, it } from "vitest"
 import { RemotingConnection } from "../src/remoting/RemotingConnection.js"
 
@@ -24,6 +25,7 @@ it.each([
     capacities: { max: () => 10_000, check: () => {} },
     topics: { readable: () => ({ partitions: 1 }) },
     consumers: { epochOf: String },
+    budget: noBudget,
     runs: { take: () => undefined },
     run: () => void begun++
   }

@@ -1,16 +1,18 @@
 /** What gRPC consumers can make a process with a small memory budget hold. */
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { Budget, unmeasured } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"
 import { Cursors } from "../src/consumers/Cursors.js"
 import { leaseBytes, outstandingMin, SharedReader } from "../src/consumers/SharedReader.js"
 
+const budget = new Budget()
+
 afterEach(() => {
-  processMemory.limitBytes = processMemory.workingBytes = processMemory.intakeBytes = Number.POSITIVE_INFINITY
-  processMemory.stage = memoryStage.normal
+  budget.update(unmeasured)
+  budget.intake.renew(Number.POSITIVE_INFINITY)
 })
 
 /** Every partition has the same records. */
@@ -33,6 +35,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
   const topic = { tenant: "default", name: "orders", topicId: 7, partitions }
   return (group: string) => {
     const reader = new SharedReader(topic as never, group, cursors, {
+      budget,
       rules,
       run() {},
       Read: () => Effect.succeed(read)
@@ -51,7 +54,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
 it("gives shorter answers on a small node", async () => {
   const group = groupsOf(30, 100_000)
   expect(await group("large").receive()).toHaveLength(21)
-  processMemory.workingBytes = 80 * 1024 * 1024
+  budget.update({ workingBytes: 80 * 1024 * 1024 })
   expect(await group("small").receive()).toHaveLength(2)
 })
 
@@ -70,12 +73,12 @@ it("receivers that wait for the records of a member that leaves get them only af
 it("answers with what it has instead of waiting for another paced read", async () => {
   const group = groupsOf(3, 1, 2)
   expect(await group("free").receive()).toHaveLength(6)
-  processMemory.intakeBytes = 1000
+  budget.intake.lower(1000)
   expect(await group("paced").receive()).toHaveLength(3)
 })
 
 it("limits the unsettled records of all tenants together, but leaves each group a few", async () => {
-  Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 16 * 200 * leaseBytes })
+  budget.update({ limitBytes: 2 ** 28, workingBytes: 16 * 200 * leaseBytes })
   const [first, second] = ["first", "second"].map((group) => groupsOf(500, 1)(group))
   const receipts = await first.receiveAll()
   expect([receipts.length, (await second.receiveAll()).length]).toEqual([200, outstandingMin])
@@ -84,12 +87,4 @@ it("limits the unsettled records of all tenants together, but leaves each group 
   expect([...second.warnings]).toEqual([true])
   second.cursors.close()
   expect(await first.receiveAll()).toHaveLength(200)
-})
-
-it("limits them with an ample budget only while memory is short", async () => {
-  Object.assign(processMemory, { limitBytes: 2 ** 31, workingBytes: 16 * 200 * leaseBytes })
-  const group = groupsOf(500, 1)
-  expect(await group("first").receiveAll()).toHaveLength(500)
-  processMemory.stage = memoryStage.reclaiming
-  expect(await group("second").receiveAll()).toHaveLength(outstandingMin)
 })

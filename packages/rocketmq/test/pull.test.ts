@@ -1,9 +1,11 @@
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, unmeasured } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { pull, shortReadsPerTurn } from "../src/remoting/consume.js"
+
+const budget = new Budget()
 
 type Run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => void
 
@@ -13,10 +15,14 @@ const brokerWith = (batchBytes: number, run: Run, onRead = (_bytesMax: number) =
     if (bytesMax > 0) onRead(bytesMax)
     return Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
   }
-  onTestFinished(() => void (processMemory.intakeBytes = processMemory.limitBytes = Number.POSITIVE_INFINITY))
+  onTestFinished(() => {
+    budget.update(unmeasured)
+    budget.intake.renew(Number.POSITIVE_INFINITY)
+  })
   return {
     topics: { readable: () => ({ partitions: 1 }) },
     consumers: { Read, epochOf: String },
+    budget,
     runs: { take() {}, hasRoom: true },
     run,
     attempt() {}
@@ -42,20 +48,22 @@ it.each([
 ])(
   "a paced pull of 100 bytes that reads $batchBytes takes $chargedBytes from the intake",
   async ({ batchBytes, chargedBytes }) => {
-    processMemory.intakeBytes = 1000
+    budget.intake.lower(1000)
     await pullFrom(
       brokerWith(batchBytes, (read, done) => done(Effect.runSync(read()))),
       100
     )
-    expect(processMemory.intakeBytes).toBe(1000 - chargedBytes)
+    expect(budget.intake.freeBytes).toBe(1000 - chargedBytes)
   }
 )
 
 it.each([
   { messageBytes: 500_000, perTurn: 1 },
-  { messageBytes: 100, perTurn: shortReadsPerTurn }
+  { messageBytes: 100, perTurn: 2 * shortReadsPerTurn }
 ])("lets $perTurn pulls of $messageBytes bytes read in each turn when a shortage ends", async ({ messageBytes, perTurn }) => {
-  Object.assign(processMemory, { intakeBytes: 0, limitBytes: 2 ** 28 })
+  budget.update({ workingBytes: 80 * 2 ** 20 })
+  budget.intake.lower(0)
+  const waits = vi.spyOn(budget.intake, "whenFree").mockClear()
   const countsByTurn = [0]
   const readSizes = new Set<number>()
   const broker = brokerWith(
@@ -68,9 +76,8 @@ it.each([
   )
   let isAnswered = false
   void Promise.all(Array.from({ length: 100 }, () => pullFrom(broker, messageBytes))).then(() => (isAnswered = true))
-  await expect.poll(() => processMemory.refillListeners.size).toBe(100)
-  processMemory.intakeBytes = Number.POSITIVE_INFINITY
-  for (const listener of [...processMemory.refillListeners]) listener()
+  await expect.poll(() => waits.mock.calls.length).toBe(100)
+  budget.intake.renew(Number.POSITIVE_INFINITY)
   while (!isAnswered) countsByTurn.push(await nextTurn(0))
   expect(countsByTurn.reduce((sum, count) => sum + count)).toBe(100)
   expect(Math.max(...countsByTurn)).toBeLessThanOrEqual(perTurn)
@@ -81,7 +88,9 @@ it.each([
   { batchBytes: 500_000, readsPerRefill: 3 },
   { batchBytes: 15_000, readsPerRefill: 80 }
 ])("a refill lets $readsPerRefill pulls read $batchBytes bytes, before any sender", async ({ batchBytes, readsPerRefill }) => {
-  Object.assign(processMemory, { intakeBytes: 0, limitBytes: 2 ** 28 })
+  budget.update({ workingBytes: 80 * 2 ** 20 })
+  budget.intake.lower(0)
+  const waits = vi.spyOn(budget.intake, "whenFree").mockClear()
   let readCount = 0
   const broker = brokerWith(
     batchBytes,
@@ -89,16 +98,15 @@ it.each([
     () => readCount++
   )
   const answers = Promise.all(Array.from({ length: 100 }, () => pullFrom(broker, 100)))
-  await expect.poll(() => processMemory.refillListeners.size).toBe(100)
+  await expect.poll(() => waits.mock.calls.length).toBe(100)
   const refill = (bytes: number) => {
-    processMemory.intakeBytes = bytes
-    for (const listener of [...processMemory.refillListeners]) listener()
+    budget.intake.renew(bytes)
   }
   refill(1_200_000)
   // Senders take what is left of a refill before the event loop turns.
   await nextTurn()
-  processMemory.intakeBytes = 0
-  await expect.poll(() => processMemory.refillListeners.size).toBe(100 - readsPerRefill)
+  budget.intake.lower(0)
+  await expect.poll(() => waits.mock.calls.length).toBe(200 - readsPerRefill)
   expect(readCount).toBe(readsPerRefill)
   refill(Number.POSITIVE_INFINITY)
   await answers

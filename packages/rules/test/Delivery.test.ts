@@ -1,12 +1,14 @@
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Latch from "effect/Latch"
 import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorResponse, type LogRecord, type Objection, Outage, type Outcomes, Refusal, type Sink } from "../src/Connector.js"
 import { deliverBatch } from "../src/delivery/deliverBatch.js"
 import { Job, type JobHost } from "../src/jobs/Job.js"
 import { Tallies } from "../src/jobs/Tallies.js"
+
+const budget = new Budget()
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance", "Date"] }))
 afterEach(() => void vi.useRealTimers())
@@ -37,6 +39,7 @@ const connector = (target: Target, limits: Partial<Sink> = {}) => {
     done()
   }
   const host = {
+    budget,
     tallies,
     publisher: { isStarted: true, publish },
     run: () => {},
@@ -176,9 +179,9 @@ it("reports a request that never ends", async () => {
 
 /** The requests of two other connectors take all the memory for copies, until the returned function answers them. */
 const fillCopyRoom = () => {
-  Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 2 ** 20, spareBytes: 0 })
+  budget.update({ limitBytes: 2 ** 28, workingBytes: 2 ** 20, spareBytes: 0 })
   const none = Number.POSITIVE_INFINITY
-  onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none }))
+  onTestFinished(() => budget.update({ limitBytes: none, workingBytes: none, spareBytes: none }))
   const answered = Latch.makeUnsafe(false)
   const send: Sink["send"] = ({ records }, outcomes) => Effect.map(answered.await, () => takes(records, outcomes))
   for (const _ of numbers(2)) void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
@@ -186,8 +189,8 @@ const fillCopyRoom = () => {
 }
 
 it("a stalled batch lets go of the buffer that its records came from, and is sent again unchanged", async () => {
-  Object.assign(processMemory, { limitBytes: 2 ** 28 })
-  onTestFinished(() => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY }))
+  budget.update({ limitBytes: 2 ** 28 })
+  onTestFinished(() => budget.update({ limitBytes: Number.POSITIVE_INFINITY }))
   const [decompressed, values] = [Buffer.alloc(1_000_000, "abc"), [] as Array<Buffer | undefined>]
   const { start } = connector((records, outcomes) =>
     values.push(records[0].value) === 1 ? new Outage("down") : takes(records, outcomes)

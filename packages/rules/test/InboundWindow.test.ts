@@ -1,12 +1,14 @@
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { expect, it, onTestFinished } from "vitest"
 import { InboundWindow, windowMessagesMax } from "../src/connectors/mqtt/InboundWindow.js"
+
+const budget = new Budget()
 
 /** A broker with an endless backlog. */
 const receiving = (sizeBytes: number) => {
   const stores: Array<{ resolve(): void; reject(error: unknown): void }> = []
   const [acknowledged, failures]: [Array<number>, Array<unknown>] = [[], []]
-  const window = new InboundWindow((error) => failures.push(error))
+  const window = new InboundWindow((error) => failures.push(error), budget.of.bridgeWindow)
   const readNext = () => {
     const number = stores.length
     const stored = new Promise<void>((resolve, reject) => stores.push({ resolve, reject }))
@@ -52,8 +54,8 @@ it("acknowledges nothing from a message on that was not stored", async () => {
 })
 
 it("stores large messages one at a time on a small node", async () => {
-  processMemory.workingBytes = 80 << 20
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  budget.update({ workingBytes: 80 << 20 })
+  onTestFinished(() => budget.update({ workingBytes: Number.POSITIVE_INFINITY }))
   const { sync } = receiving(5 << 20)
   expect([await sync(), await sync()]).toEqual([1, 1])
 })

@@ -1,7 +1,9 @@
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { hasRoomFor, holdReceived, PendingProposals } from "../src/connectors/iceberg/PendingProposals.js"
+import { holdReceived, PendingProposals } from "../src/connectors/iceberg/PendingProposals.js"
+
+const budget = new Budget()
 
 const file = {
   path: "",
@@ -13,22 +15,26 @@ const file = {
 }
 
 it("limits the unstored files of a proposal and of the process", () => {
-  const pending = new PendingProposals()
+  const pending = new PendingProposals(budget)
   pending.set("a", { tableUuid: "", specId: 0, name: "", logId: "", partition: 0, until: 1, files: Array(8).fill(file) })
-  const hadRoom = hasRoomFor([file])
+  const hadRoom = new PendingProposals(budget).hasRoomFor([file])
   pending.clear()
-  expect([hadRoom, hasRoomFor([file]), hasRoomFor([file, file])]).toEqual([false, true, false])
+  expect([
+    hadRoom,
+    new PendingProposals(budget).hasRoomFor([file]),
+    new PendingProposals(budget).hasRoomFor([file, file])
+  ]).toEqual([false, true, false])
 })
 
 it("limits the files that a committer holds for other groups", () => {
   const fits = (count: number) =>
-    Effect.runSync(Effect.isSuccess(Effect.scoped(Effect.replicateEffect(holdReceived([file]), count))))
+    Effect.runSync(Effect.isSuccess(Effect.scoped(Effect.replicateEffect(holdReceived(budget, [file]), count))))
   expect([17, 16, 16].map(fits)).toEqual([false, true, true])
 })
 
 it("holds fewer files on a small node", () => {
-  processMemory.workingBytes = 60 * 2 ** 20
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
-  const fits = (files: Array<typeof file>) => Effect.runSync(Effect.isSuccess(Effect.scoped(holdReceived(files))))
-  expect([hasRoomFor([file]), fits([file]), fits([file, file])]).toEqual([false, true, false])
+  budget.update({ workingBytes: 60 * 2 ** 20 })
+  onTestFinished(() => budget.update({ workingBytes: Number.POSITIVE_INFINITY }))
+  const fits = (files: Array<typeof file>) => Effect.runSync(Effect.isSuccess(Effect.scoped(holdReceived(budget, files))))
+  expect([new PendingProposals(budget).hasRoomFor([file]), fits([file]), fits([file, file])]).toEqual([false, true, false])
 })

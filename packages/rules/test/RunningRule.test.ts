@@ -1,5 +1,6 @@
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -13,6 +14,7 @@ import { outputIdsIn, sharedRunOf } from "../src/evaluation/outputIds.js"
 import { type Origin, RunningRule } from "../src/evaluation/RunningRule.js"
 
 const hostWith = (bytesMax: number) => ({
+  budget: noBudget,
   currentSettings: () => ({ "limits.rules.outputBytesMax": bytesMax, "limits.rules.eventBytesMax": bytesMax })
 })
 
@@ -122,7 +124,11 @@ const slowRule = (bytesMax: number) => {
     return () => {}
   }
   const job = {
-    host: { currentSettings: () => hostWith(limit.bytesMax).currentSettings(), publisher: { exchanges: { consume } } },
+    host: {
+      budget: noBudget,
+      currentSettings: () => hostWith(limit.bytesMax).currentSettings(),
+      publisher: { exchanges: { consume } }
+    },
     settings: { run: "a" },
     tally: new Tally(),
     environment: {},
@@ -157,7 +163,7 @@ it("a message that has returned to its queue stops waiting for room, and is not 
   await feed(0)
   for (let count = 0; count < 5; count++) (await feed(1)).ended("the queue has moved")
   await feed(1)
-  expect(rule["room"]["waiters"]).toHaveLength(1)
+  expect(rule["outputs"]["waiters"]).toHaveLength(1)
   for (let at = 0; at < (await payloads()).length; at++) published[at]?.finish()
   expect(await payloads()).toEqual([0, 1])
 })
@@ -175,10 +181,10 @@ it("a message does not overtake one that has just been given room", async () => 
   const { payloads, rule } = slowRule(10_000)
   const origin = { letter: {}, chain: [], waitsForRoom: true, isAbandoned: () => false } as unknown as Origin
   const act = (at: number) => void rule.act(rule.frameOf(new StoredInput(undefined, [], {})), [{ at }], origin)
-  rule["room"].tryTake(20_000)
+  rule["outputs"].tryTake(20_000)
   act(0)
   // This is how a message continues after jq.
-  rule["room"].giveBack(20_000)
+  rule["outputs"].release(20_000)
   act(1)
   expect(await payloads()).toEqual([0, 1])
 })

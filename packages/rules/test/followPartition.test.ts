@@ -1,3 +1,4 @@
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Latch from "effect/Latch"
 import { expect, it } from "@effect/vitest"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
@@ -47,7 +48,7 @@ it.live("a reader that has sent nothing asks its sink again after each disconnec
     const job = {
       kind: "connector",
       name: "c",
-      host: { metadata: yield* Metadata },
+      host: { budget: noBudget, metadata: yield* Metadata },
       settings: { run: "r", startOffsets: {} },
       tally: { lags: new Set() },
       positionsByPartition: new Map(),

@@ -8,13 +8,13 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -25,6 +25,8 @@ import { followPartition, type GroupPositions } from "../src/delivery/followPart
 import { Job, type JobHost } from "../src/jobs/Job.js"
 import { Tallies } from "../src/jobs/Tallies.js"
 import { contentOf, MemoryCatalog } from "./MemoryCatalog.js"
+
+const budget = new Budget()
 
 const hourMs = 3_600_000
 
@@ -54,7 +56,7 @@ const connector = Effect.gen(function* () {
     opening: inTurns(1),
     isLost: () => false
   }
-  const host = { metadata, tallies, publisher: { isStarted: true }, run: () => {}, environmentOf: () => ({}) }
+  const host = { budget, metadata, tallies, publisher: { isStarted: true }, run: () => {}, environmentOf: () => ({}) }
   const job = new Job(host as unknown as JobHost, "connector", "default", "c", { run: "r", startOffsets: {} }, () => false)
   const options = { type: "parquet", folder, flushSeconds: 5 } as const
   const { sink } = yield* iceberg(job, options, { catalog: "", table: "a.t" }, 1, catalog)
@@ -201,8 +203,8 @@ simulated(
   Effect.gen(function* () {
     const { entries, produce, start, tally } = yield* connector
     yield* produce([1, 2])
-    processMemory.workingBytes = 16
-    yield* Effect.addFinalizer(() => Effect.sync(() => (processMemory.workingBytes = Number.POSITIVE_INFINITY)))
+    budget.update({ workingBytes: 16 })
+    yield* Effect.addFinalizer(() => Effect.sync(() => budget.update({ workingBytes: Number.POSITIVE_INFINITY })))
     yield* start
     yield* advanceUntil(() => tally.sent === 6)
     expect((yield* entries).map(({ record_count }) => record_count)).toEqual([1, 1, 1, 1, 1, 1])

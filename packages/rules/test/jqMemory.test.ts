@@ -1,6 +1,7 @@
 import { Worker } from "node:worker_threads"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { runJq } from "../src/jq/runJq.js"
 
@@ -11,8 +12,8 @@ it.each([
   '("x" * 100000) as $s | range(170) | $s',
   '("x" * 100000) as $s | (range(170) | $s | stderr | empty), 1'
 ])("%s exceeds the share of a small budget, and the next call works", async (program) => {
-  Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
-  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * 2 ** 20 }))
+  onTestFinished(() => takeThreadSharesFrom(noBudget))
   expect(await run(program)).toEqual({ error: expect.stringContaining("too much memory") })
   expect(await run('"x" * 5000000 | length')).toEqual({ lines: "5000000" })
 })

@@ -1,6 +1,7 @@
 /** A rule either keeps a value or fails. */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
+import { Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { takeThreadSharesFrom } from "@effectmq/runtime/memory/threadShares"
 import { expect, it, onTestFinished } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import type { Environment } from "../src/core/Frame.js"
@@ -68,8 +69,8 @@ it("a small node fails on JSON with too many values, and does not take it for ot
   const dense = `{"a":1,"b":[${Array(200_000).fill("{}")}]}`
   const quoting: ReadonlyArray<RuleAction> = [{ to: "mqtt", topic: "out", payload: '{"all": ${payload}}' }]
   expect([resultOf("payload.a", dense), tried("payload", dense, quoting).reason]).toEqual(["1", undefined])
-  Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
-  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  takeThreadSharesFrom(new Budget({ workingBytes: 80 * 2 ** 20 }))
+  onTestFinished(() => takeThreadSharesFrom(noBudget))
   expect(resultOf("payload.a", dense)).toContain("node.memoryBytes")
   expect(tried("payload", dense, quoting).reason).toContain("node.memoryBytes")
 })

@@ -1,8 +1,10 @@
 import { createHook } from "node:async_hooks"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import * as PasswordHash from "../src/PasswordHash.js"
+
+const budget = new Budget()
 
 it.each([
   [20, 1],
@@ -16,12 +18,12 @@ it.each([
     },
     before: (id) => void running.delete(id)
   }).enable()
-  processMemory.spareBytes = spareMib * 1024 * 1024
+  budget.update({ spareBytes: spareMib * 1024 * 1024 })
   onTestFinished(() => {
     hook.disable()
-    processMemory.spareBytes = Number.POSITIVE_INFINITY
+    budget.update({ spareBytes: Number.POSITIVE_INFINITY })
   })
-  const passwords = PasswordHash.make({ costLog2: 14 })
+  const passwords = PasswordHash.make({ costLog2: 14 }, budget)
   await Effect.runPromise(PasswordHash.make({ costLog2: 4 }).hash(Buffer.from("a cheap hash lowers no estimate")))
   await Effect.runPromise(Effect.forEach(["a", "b", "c"], (text) => passwords.hash(Buffer.from(text)), { concurrency: 3 }))
   expect(runningMax).toBe(expected)

@@ -4,8 +4,8 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { threadShares } from "@effectmq/runtime/memory/threadShares"
 import { codecOf } from "./batches/Codecs.js"
 import { withPackedRecords } from "./batches/withPackedRecords.js"
 
@@ -91,15 +91,17 @@ const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => 
 export const decompressBatch = (batch: Uint8Array): Uint8Array =>
   batchCompression(batch) === "none" ? batch : withRecords(batch, unpackRecords(batch, unpackedBytesMax))
 
-/** The size of a batch is not known before it is decompressed, and it then takes twice that size. So scarce memory is given to one at a time. */
-const largeBatches = new FairQueue({ runningMax: 1 })
+/** The size of a batch is not known before it is decompressed, and it then takes twice that size. So they take turns. */
+const largeBatches = new FairQueue({
+  runningMax: () => Math.max(1, Math.floor(threadShares.decompression / (2 * unpackedBytesMax)))
+})
 
 /** Like `decompressBatch`, but a large batch is decompressed on the thread pool. */
 export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> => {
   if (batchCompression(batch) === "none") return batch
   const records = unpackRecords(batch, unpackedInlineBytesMax)
   if (records !== undefined) return withRecords(batch, records)
-  if (!processMemory.isScarce) return withRecords(batch, await unpackRecordsAsync(batch))
+
   let leave = (): void => {}
   await new Promise((begin) => (leave = largeBatches.enter({ tenant: "" }, begin)))
   try {

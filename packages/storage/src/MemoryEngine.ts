@@ -5,13 +5,14 @@
  * `full`, and nothing else is dropped.
  * A tenant leaves a part of the free space to the others.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { countPartitionMemory } from "@effectmq/runtime/memory/HeldMessages"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import type { TenantSource } from "@effectmq/runtime/memory/TenantMemory"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { dueInSteps, passPauseMs } from "./shards/cleaningPasses.js"
@@ -66,7 +67,8 @@ class MemoryLog implements MemoryHost {
 
   constructor(
     readonly options: MemoryEngineOptions,
-    readonly now: () => number
+    readonly now: () => number,
+    private readonly budget: Budget
   ) {
     this.configure(options)
     countPartitionMemory(this)
@@ -85,10 +87,14 @@ class MemoryLog implements MemoryHost {
   shortage(tenant: string, sizeBytes: number): string | undefined {
     const freeBytes = this.bytesMax - bytesOf(this.#usage) - sizeBytes - batchOverheadBytes
     if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes: see storage.memory.bytesMax`
-    if (processMemory.refusesState) return "the node is short of memory: see node.memoryBytes"
+    if (this.budget.refusesState(tenant, false)) return "the node is short of memory: see node.memoryBytes"
     const heldBytes = bytesOf(this.#usageByTenant.get(tenant))
     if (heldBytes <= heldPerFreeMax * freeBytes) return undefined
     return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes; see storage.memory.bytesMax`
+  }
+
+  readonly countTenants: TenantSource = (add) => {
+    for (const [tenant, usage] of this.#usageByTenant) add(tenant, bytesOf(usage))
   }
 
   count(tenant: string, sizeBytes: number, batchCount: number): void {
@@ -201,10 +207,12 @@ export const make = (given: Options<MemoryEngineOptions> = {}) =>
     const live = liveOf(given)
     const options = live.current
     const clock = yield* nodeClock
+    const budget = yield* MemoryBudget
     const log = yield* Effect.acquireRelease(
-      Effect.sync(() => new MemoryLog(options, () => clock.nowMs())),
+      Effect.sync(() => new MemoryLog(options, () => clock.nowMs(), budget)),
       (log) => Effect.sync(() => void (log.closed = true))
     )
+    yield* budget.tenants.count(log.countTenants)
     const stop = live.onChange((changed) => log.configure(changed))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const pause = Effect.suspend(() => Effect.sleep(passPauseMs(options.cleanIntervalMs ?? 5000, log.shardsByName.size)))

@@ -4,8 +4,8 @@
  *
  * It needs the package @nxtedition/rocksdb, which is loaded when the engine is opened.
  */
+import { type Budget, noBudget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Semaphore from "effect/Semaphore"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -61,11 +61,11 @@ export interface RocksEngineOptions {
 
 const mebibyte = 1024 * 1024
 
-const logOptions = (options: RocksEngineOptions): RocksLogOptions => ({
+const logOptions = ({ of }: Budget, options: RocksEngineOptions): RocksLogOptions => ({
   batchBytesMax: options.batchBytesMax ?? 16 * mebibyte,
   gatheredBytesMax: options.gatheredBytesMax ?? 64 * mebibyte,
-  groupBytesMax: options.groupBytesMax ?? processMemory.capped(4 * mebibyte, 1 / 64),
-  tailBytesMax: options.tailBytesMax ?? processMemory.capped(64 * mebibyte, 1 / 8),
+  groupBytesMax: options.groupBytesMax ?? of.rocksWrite.capped(4 * mebibyte),
+  tailBytesMax: options.tailBytesMax ?? of.rocksTails.capped(64 * mebibyte),
   runBytes: options.runBytes ?? mebibyte,
   syncIntervalMs: options.syncIntervalMs ?? 100
 })
@@ -96,9 +96,11 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const options = live.current
     const clock = yield* nodeClock
     const now = () => clock.nowMs()
+    const budget = yield* MemoryBudget
     const databaseOptions = {
+      budget,
       directory: options.directory,
-      cacheBytes: options.cacheBytes ?? processMemory.capped(64 * mebibyte, 1 / 16)
+      cacheBytes: options.cacheBytes ?? budget.of.rocksCache.capped(64 * mebibyte)
     }
     const damage = markedDamage(options.directory)
     if (damage !== undefined) return yield* definiteError({ reason: "corrupt", message: damage })
@@ -112,7 +114,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       Effect.tryPromise({
         try: async () => {
           const { database, writer } = await openRocks(databaseOptions)
-          const log = new RocksLog(database, writer, logOptions(options), now, reserve)
+          const log = new RocksLog(database, writer, logOptions(budget, options), now, reserve)
           try {
             await loadDump(options.directory, writer)
             if (witness !== undefined) await checkWitness(log, witness, options.directory)
@@ -130,7 +132,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const leave = reserve?.add({ owedBytes: () => log.gatheredBytes })
     yield* Effect.addFinalizer(() => Effect.sync(() => leave?.()))
     const stop = live.onChange((changed) => {
-      log.options = logOptions({ ...options, syncIntervalMs: changed.syncIntervalMs })
+      log.options = logOptions(budget, { ...options, syncIntervalMs: changed.syncIntervalMs })
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 
@@ -193,7 +195,7 @@ export const layer = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEn
 export const layerOnDemand = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEngine, StorageError> =>
   onDemand({
     name: "rocksdb",
-    batchBytesMax: logOptions(liveOf(options).current).batchBytesMax,
+    batchBytesMax: logOptions(noBudget, liveOf(options).current).batchBytesMax,
     engine: layer(options),
     isUsed: () => {
       const { directory, witnessPath } = liveOf(options).current

@@ -10,8 +10,8 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { Decoder, Encoder } from "@toondepauw/node-zstd"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decompressBatch, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
+import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
 import { codecOf } from "../src/batches/Codecs.js"
 import { compressBatch } from "../src/topics/TopicCompression.js"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
@@ -147,8 +147,9 @@ it("a decompression that gives up at its limit reports its garbage", () => {
   const builder = new RecordBatchBuilder()
   builder.append(0, "key", Buffer.alloc(200_000))
   const batch = compressBatch(builder.finish(), { codec: "gzip", level: undefined })
-  const allocated = vi.spyOn(processMemory, "allocated")
-  onTestFinished(() => allocated.mockRestore())
+  const allocated = vi.fn()
+  afterAllocating(100_000, allocated)
+  onTestFinished(() => stopWatchingAllocations(allocated))
   expect(unpackRecords(Buffer.from(batch), 100_000)).toBeUndefined()
-  expect(allocated).toHaveBeenCalledWith(100_000)
+  expect(allocated).toHaveBeenCalledOnce()
 })

@@ -1,12 +1,14 @@
 /** Merging into shared objects, on simulated time: its requests, its limits, its deadlines, and the races with a takeover. */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { beforeEach, expect, it, onTestFinished } from "vitest"
 import { decodeWhole, encodeChecked } from "../src/disk/CheckedJson.js"
 import { type ObjectNode, ObjectWorld, quickMerges, type StoreRequest } from "./ObjectWorld.js"
 import { append, idOf, plainOptions, readAll, run } from "./Support.js"
+
+const budget = new Budget()
 
 const logObjects = /^log\/.*\/\d{12}$/
 const sharedObjects = /^log\/.*\/s\d-/
@@ -359,9 +361,16 @@ simulated("removes the records of a deleted topic that its new owner never opene
 })
 
 simulated("merges in smaller steps and into smaller segments on a small node", async () => {
-  processMemory.workingBytes = 200_000
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
-  const limits = { mergeRunsMax: 64, mergeBytes: 1_000_000, segmentBytes: 1_000_000, ownSegmentBytes: 1, mergeAfterMs: 3_600_000 }
+  budget.update({ workingBytes: 200_000 })
+  onTestFinished(() => budget.update({ workingBytes: Number.POSITIVE_INFINITY }))
+  const limits = {
+    mergeRunsMax: 64,
+    mergeBytes: 1_000_000,
+    budget,
+    segmentBytes: 1_000_000,
+    ownSegmentBytes: 1,
+    mergeAfterMs: 3_600_000
+  }
   const { node, shards } = await started(["t"], limits)
   await write(node, shards, 2, 40_000)
   await sleep(mergedMs)

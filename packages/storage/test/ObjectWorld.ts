@@ -8,6 +8,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { VirtualProcess } from "@effectmq/testing/world/VirtualProcess"
 import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
+import { type Budget, noBudget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -77,12 +78,15 @@ export class ObjectWorld {
   }
 
   /** Starts a node. Rejects if it is killed meanwhile. */
-  async start(options: Partial<ObjectEngine.ObjectEngineOptions> = {}, engineLayer = ObjectEngine.layer): Promise<ObjectNode> {
+  async start(
+    { budget = noBudget, ...options }: Partial<ObjectEngine.ObjectEngineOptions> & { readonly budget?: Budget } = {},
+    engineLayer = ObjectEngine.layer
+  ): Promise<ObjectNode> {
     const node = new ObjectNode(this.world.process(`node-${this.world.processes.length}`))
-    const layer = Layer.provide(
-      engineLayer({ name: "s3", ...quickMerges, ...options }),
-      Layer.succeed(ObjectStore, this.storeOf(node))
-    )
+    const layer = Layer.provide(engineLayer({ name: "s3", ...quickMerges, ...options }), [
+      Layer.succeed(ObjectStore, this.storeOf(node)),
+      Layer.succeed(MemoryBudget, budget)
+    ])
     const exit = await node.process.start(layer)
     if (Exit.isFailure(exit)) throw new Error(`${node.process.name} did not start`)
     node.engine = Context.get(exit.value, ShardEngine)

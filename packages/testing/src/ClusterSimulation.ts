@@ -54,6 +54,11 @@ export interface ClusterSimulationOptions {
   readonly clientRacks?: ReadonlyArray<string> | undefined
   /** Lets the seed lower the sizes at which queues open lazily, tails share a file and work runs in steps. */
   readonly lowersThresholds?: boolean | undefined
+  /**
+   * Gives each node a memory budget with so many bytes for messages and state, and lets the seed move it through the stages of relief.
+   * The bytes that its parts count must stay within that, and return to zero when it stops.
+   */
+  readonly workingBytes?: number | undefined
   /** Your own processes, with their invariants and goals. */
   readonly application?: Application | undefined
 }
@@ -113,6 +118,10 @@ const drive = async (
   await (application !== undefined && protocols.length === 0 ? world.sleep(afterGoalsMs) : compareReplicas(run))
   await application?.reachGoals()
   for (const one of running) one.judge()
+  if (run.memory === undefined) return
+  const serving = run.nodes.filter((node) => node.problem === undefined)
+  await Promise.all(serving.map((node) => node.stop()))
+  for (const leak of run.memory.leaks(serving.map(({ nodeId }) => nodeId))) run.violation(leak)
 }
 
 /** Runs in one process must not overlap, because each replaces the timers of the host. */
@@ -123,10 +132,17 @@ export const simulateCluster = async (
     application,
     clientRacks,
     lowersThresholds,
+    workingBytes,
     protocols = application === undefined ? ["mqtt", "kafka", "amqp"] : []
   }: ClusterSimulationOptions = {}
 ): Promise<ClusterOutcome> => {
-  const run = new Run(application === undefined ? composition : withHostNames(composition), scenario, protocols, clientRacks)
+  const run = new Run(
+    application === undefined ? composition : withHostNames(composition),
+    scenario,
+    protocols,
+    clientRacks,
+    workingBytes
+  )
   const own = application && new ApplicationRun(run, application, scenario.processFaults ?? processFaultsOf(scenario.seed))
   const { counts, violations, world } = run
   const restoreThresholds = lowersThresholds === true ? lowerThresholds(scenario.seed) : undefined

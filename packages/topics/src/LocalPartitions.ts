@@ -7,8 +7,7 @@ import { topicWithId } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { WaitingRequests, waitingCallBytes } from "@effectmq/runtime/memory/WaitingRequests"
+import { holdWhileWaiting, waitingCallBytes } from "@effectmq/runtime/memory/holdWhileWaiting"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -21,6 +20,8 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { usedPartitions } from "@effectmq/storage/topics/TopicShards"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { ForwardedAppends } from "./ForwardedAppends.js"
 import type { Deduplicate } from "./PartitionSources.js"
@@ -41,16 +42,19 @@ const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
   all.some((engine) => engine.name === topic.engine && engine.isShared === true)
 
 /** A read takes up to about a mebibyte. */
-const readsAtOnceMax = (): number => Math.max(1, processMemory.capped(64, 1 / 8 / (1024 * 1024)))
+const readsAtOnceMax = ({ of }: Budget): number => Math.min(64, of.partitionReads.countOf(1024 * 1024))
 
-const waitingFetches = new WaitingRequests()
-
-const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void, StorageError> =>
+const whenCommitted = (
+  waiting: Allowance,
+  shard: Shard,
+  isReady: () => boolean,
+  waitMs: number
+): Effect.Effect<void, StorageError> =>
   awaitCallback((resume) => {
     if (isReady()) return resume(Effect.void)
-    if (waitingFetches.isFull)
+    if (waiting.isFull)
       return resume(Effect.fail(definiteError({ reason: "full", message: "the node has no memory for more waiting reads" })))
-    const uncount = waitingFetches.add(waitingCallBytes)
+    const uncount = holdWhileWaiting(waiting, waitingCallBytes)
     const stop = () => {
       uncount()
       stopListening()
@@ -78,14 +82,15 @@ export const localPartitions = Effect.gen(function* () {
   type Group = NonNullable<ReturnType<typeof groups.get>>
   const appends = new ForwardedAppends()
   const readersByShard = new LargeWeakMap<Shard, CommittedReader>(byShardId)
-  const reads = new FairQueue({ runningMax: readsAtOnceMax })
+  const budget = yield* MemoryBudget
+  const reads = new FairQueue({ runningMax: () => readsAtOnceMax(budget) })
 
   const fetch = (shard: Shard, { bytesMax, from, waitMs }: typeof Fetch.payloadSchema.Type) =>
     Effect.gen(function* () {
       const reader = readersByShard.get(shard) ?? new CommittedReader(shard)
       readersByShard.set(shard, reader)
       const isInside = from >= shard.startOffset() && from <= shard.committedOffset()
-      if (isInside && waitMs > 0) yield* whenCommitted(shard, () => reader.hasMore(from), waitMs)
+      if (isInside && waitMs > 0) yield* whenCommitted(budget.of.waitingRequests, shard, () => reader.hasMore(from), waitMs)
       const nothing: ReadResult = { batches: [], nextOffset: from }
       const { batches, nextOffset } =
         isInside && bytesMax > 0 && reader.hasMore(from)

@@ -7,10 +7,12 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { connect as connectAmqp } from "amqplib"
 import { Kafka, logLevel, Partitioners, type ProducerConfig } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
+import { S3Double } from "../../../packages/storage/test/S3Double.js"
 import { RemotingClient } from "../../clients/rocketmq/RemotingClient.js"
 import { RawKafkaClient } from "../../conformance/RawKafkaClient.js"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { makeCertificates } from "../../support/Certificates.js"
+import { doubleAccess, type S3Access, s3Settings } from "../../support/S3Topics.js"
 import { until } from "../../support/Until.js"
 import { Container, type LimitKind } from "./Container.js"
 import { slowDisk } from "./slowDisk.js"
@@ -21,6 +23,12 @@ const ignore = () => {}
 /** A flood of small messages would take many minutes to reach its volume. */
 const floodMsMax = 15_000
 const refusalsMax = 200
+const tierSettings = {
+  "storage.tier.store": "s3",
+  "storage.tier.allTopics": false,
+  "storage.tier.afterSeconds": 1,
+  "storage.tier.localSeconds": 0
+}
 /** About what a broker needs for a message beside its payload. */
 const overheadBytes = 1000
 
@@ -39,6 +47,7 @@ export class World {
   readonly failedProbes: Array<string> = []
   private readonly tls = makeCertificates()
   private names = 0
+  private s3: S3Double | undefined
   private crashed: BrokerProcess | undefined
   private prober: ReturnType<typeof setInterval> | undefined
   private readonly closers: Array<() => unknown> = []
@@ -51,6 +60,16 @@ export class World {
   /** The size of a request that holds its memory only as long as its connection. With less, a test would need too many connections. */
   get unfinishedBytes(): number {
     return Math.max(this.messageBytes, 50_000)
+  }
+
+  /** To be called before `start`. The nodes then offer the engine `s3`, and a tier for the topics that ask for it. */
+  async addBucket(): Promise<void> {
+    this.s3 = await S3Double.start()
+  }
+
+  get bucket(): S3Access {
+    if (this.s3 === undefined) throw new Error("this world has no bucket")
+    return doubleAccess(this.s3)
   }
 
   async start(count: number, limit: LimitKind, syncMsByNode: ReadonlyArray<number> = []): Promise<void> {
@@ -73,6 +92,7 @@ export class World {
         "mqtt.tls.host": host,
         "mqtt.wss.enabled": false,
         ...container.settings,
+        ...(this.s3 && { ...s3Settings(this.bucket, "topics"), ...tierSettings }),
         ...rocketMq,
         ...adminTls,
         ...tlsPorts,
@@ -111,6 +131,7 @@ export class World {
     this.closeClients()
     await Promise.all(this.nodes.map((node) => node.remove()))
     await Promise.all(this.containers.map((container) => container.remove()))
+    await this.s3?.stop()
     this.tls.remove()
   }
 
@@ -218,6 +239,14 @@ export class World {
     this.onStop(() => producer.disconnect())
     await producer.connect()
     return producer
+  }
+
+  /** Reads a topic from its beginning, with the default settings of a consumer. */
+  async consume(topic: string, groupId: string, receive: (value: Buffer) => void): Promise<void> {
+    const consumer = this.kafka.consumer({ groupId })
+    this.onStop(() => consumer.disconnect())
+    await consumer.subscribe({ topic, fromBeginning: true })
+    await consumer.run({ eachMessage: async ({ message: { value } }) => void (value && receive(value)) })
   }
 
   async rawKafka(port = this.nodes[0].kafkaPort): Promise<RawKafkaClient> {

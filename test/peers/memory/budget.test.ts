@@ -16,6 +16,8 @@ import * as idle from "./idleCauses.js"
 import * as kafka from "./kafkaCauses.js"
 import * as mqtt from "./mqttCauses.js"
 import * as rocketMq from "./rocketMqCauses.js"
+import * as store from "./storeCauses.js"
+import * as tenants from "./tenantCauses.js"
 import * as tls from "./tlsCauses.js"
 import { World } from "./World.js"
 
@@ -33,6 +35,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "a connected TLS fleet publishes at once": mqtt.simultaneousPublishers({ isSecure: true }),
   "TLS clients stop reading": mqtt.stalledPersistentSessions(600, { isSecure: true }),
   "TLS connections pile up": mqtt.besideBacklog(tls.idleConnections),
+  "a TLS fleet connects in an unpaced burst": tls.unpacedBurst,
   "TLS handshakes stay unfinished": mqtt.besideBacklog(tls.unfinishedHandshakes),
   "large TLS hellos stay unfinished": mqtt.besideBacklog(tls.unfinishedHellos(2000, (world) => world.nodes[0].tlsPort)),
   "AMQP queues have no consumer": amqp.queueBacklog,
@@ -84,6 +87,14 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   )
 }
 
+const storeCauses: Readonly<Record<string, Cause>> = {
+  "consumers read a backlog from S3": store.backlogInS3,
+  "consumers read a backlog from the tier": store.backlogInTier,
+  "Iceberg connectors begin on a backlog": store.icebergBacklog
+}
+
+const tenantCauses: Readonly<Record<string, Cause>> = { "a second tenant retains all that it can": tenants.retainingTenant }
+
 const severalCauses = together(
   mqtt.stalledCleanSessions,
   mqtt.stalledPersistentSessions(40),
@@ -95,9 +106,11 @@ const [small, large] = [500, 500_000]
 
 /** Each cause runs where memory is scarcest, and on a larger single node. Several causes at once run in every setup. */
 const setups = [
-  { nodes: 3, limitMib: 256, messageBytes: small, hasSingleCauses: true },
-  { nodes: 3, limitMib: 256, messageBytes: large, hasSingleCauses: true },
-  { nodes: 1, limitMib: 512, messageBytes: large, hasSingleCauses: true },
+  { nodes: 3, limitMib: 256, messageBytes: small, causes: singleCauses },
+  { nodes: 3, limitMib: 256, messageBytes: large, causes: singleCauses },
+  { nodes: 1, limitMib: 512, messageBytes: large, causes: singleCauses },
+  { nodes: 1, limitMib: 256, messageBytes: large, causes: storeCauses, hasBucket: true },
+  { nodes: 1, limitMib: 512, messageBytes: 20_000, causes: tenantCauses },
   { nodes: 1, limitMib: 512, messageBytes: small },
   { nodes: 3, limitMib: 512, messageBytes: small },
   { nodes: 3, limitMib: 512, messageBytes: large },
@@ -107,25 +120,26 @@ const setups = [
   { nodes: 3, limitMib: 256, messageBytes: small, syncMs: [20, 20, 400] },
   { nodes: 3, limitMib: 256, messageBytes: large, syncMs: [20, 20, 400] },
   { nodes: 3, limitMib: 256, messageBytes: large, syncMs: [200, 200, 200] }
-].map((setup) => ({ hasSingleCauses: false, limit: "container" as const, syncMs: [], ...setup }))
+].map((setup) => ({ causes: {}, hasBucket: false, limit: "container" as const, syncMs: [], ...setup }))
 
-describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageBytes bytes, slow syncs $syncMs", (setup) => {
-  let running: World | undefined
-  const stop = async () => {
-    await running?.stop()
-    running = undefined
-  }
-  afterAll(stop, 60_000)
+describe.each(setups)(
+  "$nodes x $limitMib MiB by $limit, messages of $messageBytes bytes, slow syncs $syncMs, bucket $hasBucket",
+  (setup) => {
+    let running: World | undefined
+    const stop = async () => {
+      await running?.stop()
+      running = undefined
+    }
+    afterAll(stop, 60_000)
 
-  it.each(Object.entries({ ...(setup.hasSingleCauses && singleCauses), "several causes meet": severalCauses }))(
-    "%s",
-    async (_, cause) => {
+    it.each(Object.entries({ ...setup.causes, "several causes meet": severalCauses }))("%s", async (_, cause) => {
       const isNew = running === undefined
       const world = (running ??= new World(setup.limitMib * 1024 * 1024, setup.messageBytes))
       onTestFailed(async () => {
         for (const { output } of world.nodes) console.log(output.replaceAll(/.*"publish refused".*\n/g, "").slice(-4000))
         await stop()
       }, 60_000)
+      if (isNew && setup.hasBucket) await world.addBucket()
       if (isNew) await world.start(setup.nodes, setup.limit, setup.syncMs)
       const removeCause = await world.unlessKilled(cause(world))
       await world.unlessKilled(removeCause())
@@ -133,6 +147,6 @@ describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageByt
       world.closeClients()
       expect(world.failedProbes).toEqual([])
       for (const { limitBytes, peakBytes } of world.containers) expect(peakBytes).toBeLessThan(limitBytes)
-    }
-  )
-})
+    })
+  }
+)

@@ -3,7 +3,8 @@
  */
 import type { Socket } from "node:net"
 import { Duplex } from "node:stream"
-import { connect } from "node:tls"
+import { connect, createSecureContext } from "node:tls"
+import { generate } from "mqtt-packet"
 import { type Cause, destroying, range, writeAtLineRate } from "./Cause.js"
 import type { World } from "./World.js"
 
@@ -29,6 +30,24 @@ export const idleConnections: Cause = async (world) => {
     return connectionBytes
   })
   return destroying(streams)
+}
+
+/** A fleet connects at the same moment, as after an outage. The node may turn devices away, but must answer or close each. */
+export const unpacedBurst: Cause = async (world) => {
+  const options = {
+    port: world.nodes[0].tlsPort,
+    host: "127.0.0.1",
+    rejectUnauthorized: false,
+    secureContext: createSecureContext()
+  }
+  const sockets = range(4000).map(() => connect(options).on("error", () => {}))
+  world.onStop(destroying(sockets))
+  const outcomes = sockets.map((socket, at) => {
+    socket.write(generate({ cmd: "connect", clientId: `device-${at}`, keepalive: 0 }))
+    return new Promise((resolve) => socket.once("data", resolve).once("close", resolve))
+  })
+  await Promise.all(outcomes)
+  return destroying(sockets)
 }
 
 /** Each client waits for the broker's answer to its hello, and then falls silent. */

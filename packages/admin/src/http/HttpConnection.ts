@@ -281,8 +281,7 @@ export class HttpConnection implements HttpHolder {
 
   private hold(bytes: number): void {
     const { holders, requests } = this.memory
-    requests.take(bytes)
-    requests.release(this.bytes)
+    requests.change(bytes - this.bytes)
     this.bytes = bytes
     holders.delete(this)
     if (bytes > 0) holders.add(this)

@@ -8,7 +8,6 @@
  * - A damaged journal may have the only copy of some entries. It is kept until the group has opened without it, or the operator gives it up.
  * - A write that fails is tried again: an entry is never skipped.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
@@ -18,6 +17,7 @@ import { refusalToDiscard } from "@effectmq/storage/engines/file/recovery/Damage
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardIncarnation } from "@effectmq/storage/ports/SharedTier"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { EntryTail } from "../core/EntryTail.js"
 import { smallEntryBytes } from "../limits.js"
 import { damageOf, keyOf } from "../storageCalls.js"
@@ -411,7 +411,8 @@ export class Replica {
 
   private forget(): void {
     const { applied, floor, tail } = this
-    const { tailBytesMax = processMemory.isShort ? roundBytesMax : processMemory.capped(64 * mebibyte, 1 / 8) } = this.options
+    const { budget = noBudget, tailBytesMax = Math.max(roundBytesMax, budget.of.journalTail.capped(64 * mebibyte)) } =
+      this.options
     while (tail.base < applied && (tail.base < floor || tail.bytesBetween(tail.base, applied) > tailBytesMax)) tail.forgetOldest()
   }
 

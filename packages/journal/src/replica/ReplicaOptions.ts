@@ -2,6 +2,7 @@
  * What a `Replica` needs from its node, and from the owner that writes to it.
  */
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { DiskPace } from "./DiskPace.js"
 import type { Run } from "../storageCalls.js"
 
@@ -20,6 +21,7 @@ export interface ReplicaOptions {
   readonly pace?: DiskPace | undefined
   /** Applied entries that stay in memory for replicas that lag; 64 MiB. */
   readonly tailBytesMax?: number | undefined
+  readonly budget?: Budget | undefined
 }
 
 export interface ReplicaWriter {

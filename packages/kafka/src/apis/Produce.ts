@@ -3,6 +3,8 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { Meters } from "@effectmq/metrics/Meters"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../requests/Api.js"
 import { Broker } from "../cluster/Broker.js"
@@ -100,7 +102,7 @@ export const produce = api(
         "effectmq_kafka_dropped_requests_total",
         "Produce requests with acks=0 that were not stored completely"
       )
-      const admission = new BatchAdmission(() => options.current.batchBytesMax, holdDelayed)
+      const admission = new BatchAdmission(() => options.current.batchBytesMax, holdDelayed, Context.get(services, MemoryBudget))
       const begin = (request: Request, call: Call, unopenable?: ReadonlySet<string>) => {
         const { transactionalId } = request
         const enlistment = transactionalId === null ? undefined : new Enlistment(transactions, transactionalId, call)

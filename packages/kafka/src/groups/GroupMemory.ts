@@ -4,7 +4,7 @@
  * Only growth is refused: at the limit, members still rejoin and commit the partitions that they have committed before.
  */
 import { countGroupMemory } from "@effectmq/runtime/memory/HeldMessages"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import type { ClassicGroup } from "./core/ClassicGroup.js"
 import { memberBytes } from "./core/groupBytes.js"
 import type { JoinRequest, SyncRequest } from "./core/GroupMessages.js"
@@ -41,7 +41,10 @@ export class GroupMemory {
   isClosed = false
   private bytes = 0
 
-  constructor(private readonly options: Pick<GroupCoordinatorLimits, "bytesMax" | "bytesPerGroupMax">) {
+  constructor(
+    private readonly options: Pick<GroupCoordinatorLimits, "bytesMax" | "bytesPerGroupMax">,
+    private readonly memory: Allowance
+  ) {
     countGroupMemory(this)
   }
 
@@ -54,7 +57,7 @@ export class GroupMemory {
   }
 
   private get bytesMax(): number {
-    return processMemory.movableLimit(this.options.bytesMax ?? usualBytesMax)
+    return this.memory.capped(this.options.bytesMax ?? usualBytesMax)
   }
 
   get isFull(): boolean {

@@ -12,6 +12,7 @@ import { runInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { CoordinatorLog, type Records, type Written } from "./CoordinatorLog.js"
 import { GroupMemory } from "./GroupMemory.js"
@@ -57,10 +58,11 @@ export class GroupRuntime {
     shard: Shard,
     private readonly time: Time,
     limits: GroupCoordinatorLimits,
-    private readonly topics: GroupTopics
+    private readonly topics: GroupTopics,
+    budget: Budget
   ) {
     this.limits = { ...limits }
-    this.memory = new GroupMemory(this.limits)
+    this.memory = new GroupMemory(this.limits, budget.of.consumerGroups)
     this.log = new CoordinatorLog(shard, time, () => topics.tenantCreatedAtMs)
     this.deleted = new DeletedTopicOffsets(this.groupsById, this.memory, this.log, time)
     this.applier = new CommitApplier(topics, this.memory)
@@ -83,7 +85,7 @@ export class GroupRuntime {
     topics: GroupTopics
   ): Effect.Effect<GroupRuntime, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const runtime = new GroupRuntime(shard, time, limits, topics)
+      const runtime = new GroupRuntime(shard, time, limits, topics, yield* MemoryBudget)
       const restore = visitInSteps("kafka.group-coordinator", yield* replayGroups(shard), ([groupId, group]) =>
         runtime.restore(groupId, group)
       )

@@ -6,7 +6,6 @@
  */
 import { mayWriteTopic } from "@effectmq/messaging/topics/TopicRights"
 import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
@@ -274,7 +273,7 @@ export class Fetchers {
     }
     if (wanted.length === 0) return 0
     await this.readHistories(connection, wanted)
-    const allBytesMax = processMemory.capped(budgetBytes, 1 / 32)
+    const allBytesMax = this.context.memory.capped(budgetBytes)
     const share = Math.min(allBytesMax, options.bytesPerSecondMax ?? allBytesMax) / Math.max(this.fetchingBrokers.size, 1)
     const answers = await request(connection, wanted, {
       maxBytes: Math.ceil(Math.min(responseBytesMax, share)),

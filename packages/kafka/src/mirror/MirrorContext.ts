@@ -17,6 +17,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { Actor } from "@effectmq/security/login/Actor"
 import type { Permissions } from "@effectmq/security/Authorizer"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import * as Effect from "effect/Effect"
 import { zeroUuid } from "../codec/Field.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
@@ -90,7 +91,8 @@ export class MirrorContext {
     readonly host: MirrorHost,
     readonly identity: MirrorIdentity,
     readonly options: MirrorOptions,
-    readonly topics: TenantTopics
+    readonly topics: TenantTopics,
+    readonly memory: Allowance
   ) {
     const { name, tenant } = identity
     const { user } = options

@@ -8,6 +8,7 @@ import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, isMirrorPaused, type MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -59,6 +60,7 @@ const watchAlarms = (all: () => ReadonlyArray<{ readonly running: RunningMirror;
 export const start = (parts: Omit<MirrorHost, "limits" | "run" | "log">) =>
   Effect.gen(function* () {
     const { metadata } = parts
+    const budget = yield* MemoryBudget
     const fork = yield* FiberSet.makeRuntime<Metadata | Controller>()
     const host: MirrorHost = {
       ...parts,
@@ -82,7 +84,7 @@ export const start = (parts: Omit<MirrorHost, "limits" | "run" | "log">) =>
     const contextOf = ({ name, tenant, value }: Mirror) =>
       Effect.map(
         Effect.orDie(host.topics.of(tenant)),
-        (topics) => new MirrorContext(host, { tenant, name, id: value.id }, value.options, topics)
+        (topics) => new MirrorContext(host, { tenant, name, id: value.id }, value.options, topics, budget.of.mirrorFetches)
       )
 
     const runningByKey = new Map<

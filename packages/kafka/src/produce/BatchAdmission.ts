@@ -17,6 +17,7 @@ import {
   unpackRecordsPooled
 } from "@effectmq/storage/DecompressBatch"
 import { leaveFrame } from "@effectmq/storage/batches/FrameMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Call } from "../requests/Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { type BatchProblem, checkBatch } from "../records/checkBatch.js"
@@ -42,9 +43,9 @@ export interface BatchTarget {
 }
 
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
-const tooLarge = () => ({
+const tooLarge = (bytesMax: number) => ({
   errorCode: ErrorCode.messageTooLarge,
-  message: `the batch decompresses to more than ${producedBytesMax()} bytes`
+  message: `the batch decompresses to more than ${bytesMax} bytes`
 })
 const tooLargeAsStored = {
   errorCode: ErrorCode.messageTooLarge,
@@ -113,7 +114,8 @@ export class BatchAdmission {
 
   constructor(
     private readonly usualBytesMax: () => number,
-    private readonly holdDelayed: HoldDelayed
+    private readonly holdDelayed: HoldDelayed,
+    private readonly budget: Budget
   ) {}
 
   check(batch: Buffer, topic: Topic, target: BatchTarget, call: Call): Verdict | Promise<Verdict> {
@@ -135,7 +137,7 @@ export class BatchAdmission {
   }
 
   private async checkMessageSet(set: Buffer, topic: Topic, target: BatchTarget, call: Call): Promise<Verdict> {
-    const conversion = this.converting.then(() => batchOfMessageSet(set))
+    const conversion = this.converting.then(() => batchOfMessageSet(set, producedBytesMax(this.budget)))
     this.converting = Promise.allSettled([conversion]).then(() => undefined)
     const batch = await conversion
     if (!Buffer.isBuffer(batch)) return batch
@@ -236,10 +238,11 @@ export class BatchAdmission {
   }
 
   private checkLarge(batch: Buffer, topic: Topic, target: BatchTarget, call: Call): Promise<Verdict> {
+    const bytesMax = producedBytesMax(this.budget)
     const begun = this.unpacking
-      .then(() => unpackRecordsAsync(batch, producedBytesMax()))
+      .then(() => unpackRecordsAsync(batch, bytesMax))
       .then((records) => ({
-        verdict: records === undefined ? refusal(batch, tooLarge()) : this.admit(batch, records, topic, target, call)
+        verdict: records === undefined ? refusal(batch, tooLarge(bytesMax)) : this.admit(batch, records, topic, target, call)
       }))
     const verdict = begun.then((one) => one.verdict).catch((error) => unreadable(batch, error))
     // Other producers must not wait for a slow interceptor. The records count against the memory budget while it runs.

@@ -9,27 +9,26 @@ import { repackBatch, unpackBytesAsync, unpackRecords } from "@effectmq/storage/
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { BatchProblem } from "../records/checkBatch.js"
 import { messagesOf } from "../codec/MessageSet.js"
-import { producedBytesMax } from "./producedBytesMax.js"
 
 /** Each compressed message is a call to the thread pool, so it counts as at least this much. */
 const wrapperBytesMin = 16 * 1024
 
-const tooLarge = () => ({
+const tooLarge = (bytesMax: number) => ({
   errorCode: ErrorCode.messageTooLarge,
-  message: `the messages have more than ${producedBytesMax()} bytes when decompressed`
+  message: `the messages have more than ${bytesMax} bytes when decompressed`
 })
 
-const convert = async (set: Buffer): Promise<Buffer | BatchProblem> => {
+const convert = async (set: Buffer, bytesMax: number): Promise<Buffer | BatchProblem> => {
   const [builder, pace] = [new RecordBatchBuilder(), new Steps("kafka.batch-of-message-set")]
   let codec: Compression = "none"
-  let leftBytes = producedBytesMax() - set.length
+  let leftBytes = bytesMax - set.length
   for (const outer of messagesOf(set)) {
-    if (leftBytes <= 0) return tooLarge()
+    if (leftBytes <= 0) return tooLarge(bytesMax)
     let messages: Iterable<typeof outer> = [outer]
     if (outer.codec !== "none") {
       codec = outer.codec
       const inner = await unpackBytesAsync(codec, outer.value ?? Buffer.alloc(0), leftBytes)
-      if (inner === undefined) return tooLarge()
+      if (inner === undefined) return tooLarge(bytesMax)
       leftBytes -= Math.max(inner.length, wrapperBytesMin)
       messages = messagesOf(inner)
     }
@@ -44,9 +43,9 @@ const convert = async (set: Buffer): Promise<Buffer | BatchProblem> => {
   return codec === "none" ? batch : repackBatch(batch, unpackRecords(batch, 0) as Buffer, codec)
 }
 
-/** It can hold a few times `producedBytesMax`, so the caller runs one conversion at a time. */
-export const batchOfMessageSet = (set: Buffer): Promise<Buffer | BatchProblem> =>
-  convert(set).catch((error) => {
+/** It can hold a few times `bytesMax`, so the caller runs one conversion at a time. */
+export const batchOfMessageSet = (set: Buffer, bytesMax: number): Promise<Buffer | BatchProblem> =>
+  convert(set, bytesMax).catch((error) => {
     if (!(error instanceof BytesError)) throw error
     return { errorCode: ErrorCode.corruptMessage, message: `the messages cannot be read: ${error.message}` }
   })

@@ -3,7 +3,6 @@
  */
 import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { AccountPool } from "@effectmq/network/budgets/AccountPool"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { RequestMemory } from "../codec/RequestFrames.js"
 import type { KafkaOptions } from "../options/KafkaOptions.js"
@@ -19,7 +18,7 @@ export class UnfinishedRequests {
   shareOf(budget: ConnectionBudget): RequestMemory {
     const account = budget.memoryWithin(this.limit)
     return {
-      canSpare: (bytes) => !processMemory.isShort && (processMemory.isAmple || bytes <= budget.memory.freeBytes / 4),
+      canSpare: (bytes) => bytes <= budget.node.of.earlyRequest.capped(budget.memory.freeBytes / 4),
       take: (bytes) => {
         // A request that is larger than the whole limit gets through while it is the only one.
         const within = Math.min(bytes, Math.max(this.limit.bytesMax() - account.bytes, 0))

@@ -1,11 +1,7 @@
 /**
  * The memory that one ShareFetch takes from its connection's account, from its first read until its answer is complete.
- * A node with ample memory reserves nothing until memory is short.
  */
 import type { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-
-const isUnbounded = (): boolean => processMemory.isAmple && !processMemory.isShort
 
 export class AnswerMemory {
   private bytes = 0
@@ -13,12 +9,11 @@ export class AnswerMemory {
   constructor(private readonly account: MemoryAccount) {}
 
   get freeBytes(): number {
-    return isUnbounded() ? Number.POSITIVE_INFINITY : this.account.freeBytes
+    return this.account.freeBytes
   }
 
   /** Makes sure that it holds at least this much. False if there is no room. */
   growTo(bytes: number): boolean {
-    if (isUnbounded()) return true
     if (bytes > this.bytes && !this.account.take(bytes - this.bytes)) return false
     this.bytes = Math.max(this.bytes, bytes)
     return true

@@ -2,7 +2,6 @@
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { makeSlicesOf } from "@effectmq/messaging/scheduling/makeSlices"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -12,6 +11,7 @@ import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/nodes/rpc/NodeRpcPeers"
 import { type LoadShareCall, ShareRpcs, type StoreShareCall, shareChannel } from "@effectmq/schemas/rpc/ShareRpcs"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -114,18 +114,17 @@ const make = Effect.gen(function* () {
   const settings: SharesService["settings"] = (tenant, groupId) => shareSettings(groupTexts(metadata.image(), tenant, groupId))
 
   const warnings = new ClientLines(() => performance.now())
-  let nodeOutstanding = 0
+  const unsettled = (yield* MemoryBudget).of.unsettledRecords
   /** Returns how many more records a partition of the tenant may have unsettled, which has `own` now. */
   const countUnsettled = (tenant: string, more: number, own: number): number => {
-    nodeOutstanding += more
+    unsettled.change(more * unsettledRecordBytes)
     const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
     if (outstanding === 0) outstandingByTenant.delete(tenant)
     else outstandingByTenant.set(tenant, outstanding)
     const { unsettledRecordsMax: max = limits.shareRecordsMax } = options.current
     if (outstanding >= max && warnings.take(tooManyUnsettled, tenant) > 0)
       run(Effect.annotateLogs(Effect.logWarning(tooManyUnsettled), { tenant, max }))
-    if (processMemory.isAmple && !processMemory.isShort) return Math.max(0, max - outstanding)
-    const fitting = Math.floor(processMemory.workingBytes / 4 / unsettledRecordBytes) - nodeOutstanding
+    const fitting = Math.floor(unsettled.freeBytes / unsettledRecordBytes)
     if (fitting <= 0 && warnings.take(noMemoryForUnsettled, tenant) > 0)
       run(Effect.annotateLogs(Effect.logWarning(noMemoryForUnsettled), { tenant, unsettled: outstanding }))
     return Math.max(0, Math.min(max - outstanding, Math.max(fitting, guaranteedRecords - own)))

@@ -4,8 +4,8 @@
  *
  * Invariant: an offset is pending from before its write is answered until the group has it durably, or it is durably dropped.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import type { OffsetPlace } from "../groups/core/GroupOffsets.js"
 import type { TransactionOptions } from "../options/TransactionOptions.js"
 import { afterWrites } from "../groups/afterWrites.js"
@@ -33,7 +33,8 @@ export class PendingOffsets {
 
   constructor(
     private readonly log: CoordinatorLog,
-    private readonly options: () => Pick<TransactionOptions, "bytesMax">
+    private readonly options: () => Pick<TransactionOptions, "bytesMax">,
+    private readonly memory: Allowance
   ) {}
 
   /** A record of the log. */
@@ -74,7 +75,7 @@ export class PendingOffsets {
     const kept = keptOf(groupId, commit, value)
     const totalBytes = this.sizeBytes + kept.sizeBytes - (before?.sizeBytes ?? 0)
     const { bytesMax = limits.transactionsBytesMax } = this.options()
-    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > processMemory.stateLimit(bytesMax)) return false
+    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > this.memory.capped(bytesMax)) return false
     this.set(groupId, producerId, kept)
     this.log.write([[encodeKey({ kind: "pending", groupId, producerId }), value]], done)
     return true

@@ -7,11 +7,11 @@
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Ownership } from "@effectmq/cluster/ownership/Ownership"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import type { TransactionOptions } from "../options/TransactionOptions.js"
 import type { CoordinatorLog } from "../groups/CoordinatorLog.js"
 import { limits } from "../limits.js"
@@ -23,6 +23,7 @@ import { decodeTransaction, encodeKey, encodeTransaction } from "./core/Transact
 export type Reply = Transaction | Refusal | "notCoordinator" | "coordinatorNotAvailable" | "policyViolation" | "invalidRequest"
 
 export interface CoordinatorHost {
+  readonly memory: Allowance
   readonly time: Time
   readonly ownership: Pick<Ownership, "confirm">
   options(): TransactionOptions
@@ -177,7 +178,7 @@ export class TransactionCoordinator {
     if (newest.state === undefined ? this.entriesById.size >= idsMax : kind !== "add") return newest.state !== undefined
     if (kind === "add" && !isLive(newest.state) && this.live.size >= openMax) return false
     const totalBytes = this.sizeBytes + next.sizeBytes - newest.sizeBytes
-    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= processMemory.stateLimit(bytesMax)
+    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= this.host.memory.capped(bytesMax)
   }
 
   private setNewest(entry: Entry, stored: Stored): void {

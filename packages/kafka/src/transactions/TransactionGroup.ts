@@ -11,6 +11,7 @@ import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
@@ -67,8 +68,10 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         const id = { tenant, topic: transactionsTopic, partition: 0 }
         const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
         const log = new CoordinatorLog(shard, systemTime, () => host.metadata.image().tenantsById.get(tenant)?.createdAtMs)
-        const pending = new PendingOffsets(log, host.options)
+        const memory = (yield* MemoryBudget).of.transactions
+        const pending = new PendingOffsets(log, host.options, memory)
         const coordinator = new TransactionCoordinator(log, {
+          memory,
           time: systemTime,
           ownership: group.ownership,
           options: host.options,

@@ -3,11 +3,11 @@
  *
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/ownership/Ownership"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Message } from "../messages/Message.js"
 import { type Acknowledger, outOfOrder } from "../routing/Publish.js"
 import type { TenantSpace } from "../space/TenantSpace.js"
@@ -17,6 +17,7 @@ import type { OwnOutage } from "./OwnOutage.js"
 import { tickMs } from "./routes/Router.js"
 
 export interface GateParts {
+  readonly budget?: Budget
   readonly time: Time
   readonly ownership: Pick<Ownership, "hasCaughtUp">
   /** A cause that keeps it cut off until an operator acts, such as a full disk. Publishers do not wait for that. */
@@ -84,7 +85,7 @@ export class PublishGate implements OwnershipWaiter {
     const { heldBytesMax, heldWillBytesMax } = this.parts.limits?.() ?? defaultForwardingLimits
     // A refused will of QoS 1 or 2 would stay in memory too, and its retry could come after the keeper's report is forgotten.
     const bytesMax = !isOwnWill
-      ? processMemory.stateLimit(heldBytesMax)
+      ? (this.parts.budget ?? noBudget).of.heldPublishes.capped(heldBytesMax)
       : message.qos === 0
         ? heldWillBytesMax
         : Number.POSITIVE_INFINITY

@@ -17,6 +17,8 @@ import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdenti
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { toleranceMs } from "@effectmq/runtime/clock/Agreement"
 import { isAtReserve } from "@effectmq/storage/shards/withinReserve"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { delayedExchangeTopic } from "@effectmq/schemas/ReservedTopics"
 import { postponedMs, recheckPostponedMs } from "@effectmq/runtime/clock/NodeClock"
@@ -25,7 +27,7 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { DueQueue } from "../collections/DueQueue.js"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { blockedByAcl } from "./Blocked.js"
-import { BytesUnderWay } from "./BytesUnderWay.js"
+import { dueAllowanceOf } from "./dueAllowanceOf.js"
 import { delayedCodec } from "./delayedCodec.js"
 import { DoubtedMessages } from "./DoubtedMessages.js"
 import { Firing } from "./Firing.js"
@@ -143,11 +145,12 @@ export class Delayed {
   private readonly paused = new PausedMessages()
   /** The next check of the pause counts from here. If it counted from each `arm`, a steady stream of new messages would put it off forever. */
   private firedAtMs = 0
-  /** The due messages whose publish is under way. */
-  private readonly firing = new BytesUnderWay()
+
   private awaitsRoom = false
 
   private constructor(
+    /** The due messages whose publish is under way. */
+    private readonly firing: Allowance,
     private readonly shard: Shard,
     private readonly time: Time,
     /** May be replaced; what is over a bound that was lowered stays. */
@@ -181,7 +184,7 @@ export class Delayed {
     check?: MessageCheck
   ): Effect.Effect<Delayed, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const delayed = new Delayed(shard, time, limits, check)
+      const delayed = new Delayed(dueAllowanceOf(yield* MemoryBudget), shard, time, limits, check)
       yield* delayed.table.replay()
       yield* visitInSteps("messaging.delayed", delayed.entries(), ({ dueMs, id }) => delayed.queue.push(dueMs, id))
       return delayed
@@ -222,7 +225,7 @@ export class Delayed {
     this.stopTimer = undefined
     this.publish = undefined
     this.publishToExchange = undefined
-    this.firing.clear()
+    this.firing.release(this.firing.bytes)
   }
 
   get count(): number {
@@ -355,7 +358,8 @@ export class Delayed {
 
   /** A publish has ended. For `Firing`. */
   fired(bytes: number): void {
-    this.firing.remove(bytes)
+    // A publish may end after the store has stopped.
+    this.firing.release(Math.min(bytes, this.firing.bytes))
     if (this.awaitsRoom && !this.firing.isFull) this.arm()
   }
 
@@ -427,7 +431,7 @@ export class Delayed {
       message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
     const bytes = message.qos > 0 ? message.sizeBytes + firingOverheadBytes : 0
-    this.firing.add(bytes)
+    this.firing.take(bytes)
     publish(message, new Firing(this, entry, message, bytes))
     // Nobody answers for QoS 0: it is taken over as it is published.
     if (message.qos === 0) this.cancel(id)

@@ -7,7 +7,6 @@
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
@@ -36,11 +35,13 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { reserveReached } from "@effectmq/storage/shards/withinReserve"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { Delayed, type DelayedEntry, delayedPrefix } from "./Delayed.js"
 import { blockedByAcl, blockedLine } from "./Blocked.js"
-import { BytesUnderWay } from "./BytesUnderWay.js"
+import { dueAllowanceOf } from "./dueAllowanceOf.js"
 import { Message } from "../messages/Message.js"
 import type { Acknowledger } from "../routing/Publish.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -98,9 +99,9 @@ const appendingMax = 10_000
 const commitBytesMin = 8000
 const answerBytesMax = 2 * 1024 * 1024
 
-const limitsOf = ({ rules }: HeldPorts) => ({
+const limitsOf = ({ rules }: HeldPorts, { of }: Budget) => ({
   countMax: rules.heldCountMax?.() ?? defaultCountMax,
-  bytesMax: processMemory.stateLimit(rules.heldBytesMax())
+  bytesMax: of.heldRecords.capped(rules.heldBytesMax())
 })
 
 /** The target is stored in place of the delayed message's topic. The payload is the packed record. */
@@ -116,7 +117,7 @@ export class HeldRecords {
   private readonly inTurn = inTurns(appendingMax)
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
   private readonly commits = new FairQueue({ runningMax: () => (this.committing.isFull ? 0 : Number.POSITIVE_INFINITY) })
-  private readonly committing = new BytesUnderWay()
+  private readonly committing: Allowance
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
@@ -124,14 +125,18 @@ export class HeldRecords {
   private constructor(
     private readonly tenant: string,
     readonly delayed: Delayed,
-    private readonly ports: HeldPorts
-  ) {}
+    private readonly ports: HeldPorts,
+    private readonly budget: Budget
+  ) {
+    this.committing = dueAllowanceOf(budget)
+  }
 
   /** Until the scope closes. */
   static open(tenant: string, shard: Shard, ports: HeldPorts) {
     return Effect.gen(function* () {
-      const delayed = yield* Delayed.open(shard, systemTime, limitsOf(ports), targetOf)
-      const held = new HeldRecords(tenant, delayed, ports)
+      const budget = yield* MemoryBudget
+      const delayed = yield* Delayed.open(shard, systemTime, limitsOf(ports, budget), targetOf)
+      const held = new HeldRecords(tenant, delayed, ports, budget)
       yield* visitInSteps("messaging.held-records", delayed.entries(), ({ id, message, scheduling }) =>
         held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
       )
@@ -165,7 +170,7 @@ export class HeldRecords {
         this.expect(delayedPrefix + id, target, nowMs)
         resume(Effect.void)
       }
-      this.delayed.limits = limitsOf(this.ports)
+      this.delayed.limits = limitsOf(this.ports, this.budget)
       if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
         const limit = this.delayed.count >= this.delayed.limits.countMax ? "countMax" : "bytesMax"
         const setting = this.ports.rules.heldSettings?.[limit]
@@ -223,13 +228,13 @@ export class HeldRecords {
     // The bytes count as soon as the turn is given, because the queue then asks whether the next commit may start too.
     const turn = awaitCallback<() => void>((resume) => {
       const leave: () => void = this.commits.enter({ tenant: this.tenant }, () => {
-        this.committing.add(bytes)
+        this.committing.take(bytes)
         resume(Effect.succeed(() => leave()))
       })
     })
     const end = (leave: () => void) =>
       Effect.sync(() => {
-        this.committing.remove(bytes)
+        this.committing.release(bytes)
         leave()
       })
     const denial = refused("unavailable", "the ACL forbids the topic to the sender of the message, so its transaction stays open")

@@ -7,9 +7,9 @@
  * - A message of QoS 1 or 2 is dropped only if it expires, and the queue is worked off only in slices. So `deliver` accepts such a message
  *   even if the queue is full, and its source must bound it: by asking `hasNoRoomFor` first, or by a window of unacknowledged messages.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { isForPublisherItself, isLogged } from "../subscribers/Match.js"
 import type { Route } from "../routing/core/Route.js"
 import type { Slices } from "../scheduling/Slices.js"
@@ -66,7 +66,8 @@ export class LiveDeliveries {
     private readonly counters: SpaceCounters,
     private readonly noteCongested: (publisher: string, queue: Congestion) => void,
     private readonly snapshots: CrowdSnapshots,
-    private readonly limits: () => BroadcastLimits
+    private readonly limits: () => BroadcastLimits,
+    private readonly memory: Allowance
   ) {}
 
   /** Returns the number of receivers. `isForAll` is for QoS 0, which also the logged subscribers get this way. */
@@ -81,7 +82,7 @@ export class LiveDeliveries {
     if (memberCount === 0) return outsiderCount
     const { bytesMax, qos0BytesMax } = this.limits()
     // A flood of QoS 0 must not keep the queue full.
-    if (message.qos === 0 && this.sizeBytes >= processMemory.stateLimit(Math.min(qos0BytesMax, bytesMax / 2))) this.drop()
+    if (message.qos === 0 && this.sizeBytes >= this.memory.capped(Math.min(qos0BytesMax, bytesMax / 2))) this.drop()
     else this.enqueue(message, this.snapshots.limit(message.topic, crowd), isForAll)
     return memberCount + outsiderCount
   }

@@ -12,7 +12,8 @@
  *   `crowdedBytes`. What does not fit is read from the log later.
  * - `safePosition(source)` is never past an entry that the reader has not accepted, save for those that `offlineMax` drops.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
@@ -37,12 +38,27 @@ export interface FeedReader<M> {
 /** What the queues of all feeds of a node hold together. */
 export class FeedQueues {
   bytes = 0
-  overheadBytes = 0
+  private readonly memory: Allowance
+  private readonly crowded: Allowance
 
-  constructor(readonly bytesMax = 128 * 1024 * 1024) {}
+  constructor(bytesMax = 128 * 1024 * 1024, { of }: Budget = noBudget) {
+    this.memory = of.feeds.upTo(() => bytesMax)
+    this.crowded = of.crowdedFeed
+  }
+
+  /** Both figures are negative for entries that leave. */
+  add(bytes: number, entryCount: number): void {
+    this.bytes += bytes
+    this.memory.change(bytes + entryCount * entryBytes)
+  }
 
   get isFull(): boolean {
-    return this.bytes + this.overheadBytes >= processMemory.capped(this.bytesMax, processMemory.isShort ? 1 / 32 : 1 / 4)
+    return this.memory.isFull
+  }
+
+  /** What one feed may still queue while all are full. */
+  get crowdedBytesMax(): number {
+    return Math.max(1, this.crowded.capped(crowdedBytes))
   }
 }
 
@@ -352,18 +368,18 @@ export class LogFeed<M> implements ReplayRider {
 
   private addEntries(count: number): void {
     this.reader.waitingChanged?.(count)
-    if (this.limits.queues !== undefined) this.limits.queues.overheadBytes += count * entryBytes
+    this.limits.queues?.add(0, count)
   }
 
   private addBytes(bytes: number): void {
     this.queuedBytes += bytes
-    if (this.limits.queues !== undefined) this.limits.queues.bytes += bytes
+    this.limits.queues?.add(bytes, 0)
   }
 
   private get bytesMax(): number {
     const { queueBytesMax, queues } = this.limits
     if (queues?.isFull !== true) return queueBytesMax
-    return processMemory.isShort ? 1 : Math.min(queueBytesMax, crowdedBytes)
+    return Math.min(queueBytesMax, queues.crowdedBytesMax)
   }
 
   // --- what was missed

@@ -8,8 +8,9 @@
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import type { Pace } from "@effectmq/runtime/memory/Pace"
 import type { Arrivals } from "./Arrivals.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
@@ -70,7 +71,8 @@ export class LogReplay {
     private readonly source: number,
     private readonly log: ReplaySource,
     private readonly time: Time,
-    private readonly arrivals?: Arrivals
+    private readonly arrivals?: Arrivals,
+    private readonly intake: Pace = noBudget.intake
   ) {}
 
   join(rider: ReplayRider): void {
@@ -104,7 +106,7 @@ export class LogReplay {
     if (this.moving || this.riders.size === 0) return
     this.moving = true
     const { arrivals } = this
-    const next = () => processMemory.whenReadable(() => this.nextPiece())
+    const next = () => this.intake.run(() => this.nextPiece())
     if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(next)
     else inTurnWithRoom("messaging.log-replay", next, this.time)
     this.arrivedCount = arrivals?.count ?? 0
@@ -129,7 +131,7 @@ export class LogReplay {
         for (const rider of lostCount === 0 ? [] : riders) {
           if (rider.isAboard) rider.skipped(Math.max(0, from + lostCount - rider.position(source)))
         }
-        for (const { message } of entries) processMemory.noteRead(message.sizeBytes)
+        for (const { message } of entries) this.intake.take(message.sizeBytes)
         log.giveOut(entries)
         this.membersAboard = undefined
         this.reached = Math.max(from, nextOffset)

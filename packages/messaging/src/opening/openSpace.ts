@@ -1,13 +1,13 @@
 /**
  * Opens the shards of a tenant, replays the stores that are kept in memory, and makes its space from them.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { HeapWatch } from "@effectmq/metrics/process/HeapWatch"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import type { Arrivals } from "../log/Arrivals.js"
 import { heardSince } from "../cluster/forwarding/heardSince.js"
@@ -71,16 +71,30 @@ export const openSpace = (tenant: string, parts: OpeningParts): Effect.Effect<Te
         Effect.annotateLogs({ tenant, shards: sourceCount, configured })
       )
     }
+    const budget = yield* MemoryBudget
     const forwarded = { pending: 0 }
     const logShards = yield* openLog(engine, tenant, { sourceCount, forwarded }, options())
     const routes = new RouteTable(sourceCount, parts.routeTimer)
-    const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals, forwarded)
+    const log: MessageLog = new MessageLog(
+      logShards,
+      time,
+      run,
+      (publish) => space.committed(publish),
+      arrivals,
+      forwarded,
+      budget
+    )
     const owner = { tenant, groupId, time, metadata }
     const store = peers && (yield* openPeerStore(yield* shard(peersTopic), owner, () => options().willRecordsBytesMax))
     const [hasPeers, outageSinceMs] = [store !== undefined, store?.incompleteSinceMs]
     const retained = yield* Retained.open(yield* shard("__retained"), time, options().retained, hasPeers, outageSinceMs)
     const heap = yield* HeapWatch
-    retained.isHeapFull = () => heap.nearlyFull() !== undefined || processMemory.lacksFailoverRoom
+    // The budget knows which tenants to refuse. The heap's own limit applies to all, also in a composition without a budget.
+    const refusesState = (isMovable = true) => {
+      const use = heap.nearlyFull()
+      return (use !== undefined && use.isBudget !== true) || budget.refusesState(tenant, isMovable)
+    }
+    retained.isHeapFull = refusesState
     const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options().delayed)
     delayed.isHeapFull = retained.isHeapFull
     delayed.groupId = groupId
@@ -92,7 +106,7 @@ export const openSpace = (tenant: string, parts: OpeningParts): Effect.Effect<Te
     const streams = new Streams(tenant, engines, routes, time, { positions, run }, elsewhere, compressionOf)
     const makeSpace = (peersOf?: SpaceParts["peersOf"]) =>
       new TenantSpace(
-        { tenant, routes, log, retained, delayed, streams, groupStore, time, random, pipeline, peersOf },
+        { tenant, routes, log, retained, delayed, streams, groupStore, time, random, pipeline, peersOf, refusesState },
         { ...options(), feedQueues }
       )
     const space: TenantSpace = peers && store ? peers.join(store, yield* heardSince(log, store), makeSpace) : makeSpace()

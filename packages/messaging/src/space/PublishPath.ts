@@ -70,7 +70,15 @@ export class PublishPath {
     const { counters, log, retained, routes, shared, streams, time } = space
     const pause: Streams["noteCongested"] = (publisher, queue) => streams.noteCongested(publisher, queue)
     this.snapshots = new CrowdSnapshots(routes, limits)
-    this.live = new LiveDeliveries(log.crowdSlices, time, counters, pause, new CrowdSnapshots(routes, limits), limits)
+    this.live = new LiveDeliveries(
+      log.crowdSlices,
+      time,
+      counters,
+      pause,
+      new CrowdSnapshots(routes, limits),
+      limits,
+      log.budget.of.broadcasts
+    )
     log.readers = readersOf(space, this.live, (group, message) => shared.dispatch(group, message))
     this.writes = new PublishWrites(log, retained, streams, space)
   }

@@ -54,6 +54,7 @@ export interface SpaceParts {
   readonly groupStore: GroupStore
   readonly time: Time
   readonly random: () => number
+  readonly refusesState?: (isMovable: boolean) => boolean
   /** Absent if no interceptor is to see the wills of other shard groups' clients. */
   readonly pipeline?: Pipeline | undefined
   /** Absent on a node without a cluster. It is called last in the constructor, and must not publish. */
@@ -91,6 +92,8 @@ export class TenantSpace implements StreamReaders {
   private rulesOfPublishes: PublishRules
   private rulesOfRecords: PublishRules
   /** All feeds share this object, so that `configure` reaches them. */
+  /** Whether the tenant must not add state that stays in memory. `isMovable` state would move to another node if this one failed. */
+  readonly refusesState: (isMovable: boolean) => boolean
   private readonly feedLimits: FeedLimits
   private readonly path: PublishPath
 
@@ -109,6 +112,7 @@ export class TenantSpace implements StreamReaders {
     this.pipeline = parts.pipeline
     this.feedLimits = feedLimitsOf(options)
     this.rulesOfPublishes = new PublishRules(options)
+    this.refusesState = parts.refusesState ?? (() => false)
     this.rulesOfRecords = PublishRules.ofRecords(options)
     this.shared = new SharedSubscriptions(this, parts.random)
     this.path = new PublishPath(this, () => this.options.broadcast ?? defaultBroadcastLimits)

@@ -11,6 +11,7 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Live } from "@effectmq/schemas/config/Live"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ConfiguredLimits } from "../core/ConfiguredLimits.js"
 import { MetadataLimits } from "../MetadataLimits.js"
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
@@ -98,7 +99,7 @@ const isOutrun = ({ attemptsById }: Leading, { command: { commandId }, attempt }
 }
 
 export class MetadataMachine implements StateMachine {
-  readonly replica = new Replica(budgetedEntriesLimits)
+  readonly replica: Replica
   readonly view = new ImageView()
   private raft: RaftNodeService | undefined
   private leading: Leading | undefined
@@ -119,8 +120,11 @@ export class MetadataMachine implements StateMachine {
     /** Something that must not be, for the log. */
     private readonly complain: (message: string, ...details: ReadonlyArray<unknown>) => void,
     /** What the clocks of the nodes say where this member leads. */
-    private readonly clocks: Pick<NodeLiveness, "passedMs"> = { passedMs: () => undefined }
-  ) {}
+    private readonly clocks: Pick<NodeLiveness, "passedMs"> = { passedMs: () => undefined },
+    budget: Budget = noBudget
+  ) {
+    this.replica = new Replica(budgetedEntriesLimits(budget))
+  }
 
   /** Why this member takes part no more. */
   get fault(): MetadataUnavailable | undefined {

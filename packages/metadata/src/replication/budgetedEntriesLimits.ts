@@ -1,12 +1,12 @@
 /**
  * The limits of a node's recent entries. Large definitions stay in them after they are deleted, so a small node keeps fewer bytes.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { type RecentEntriesLimits, recentEntriesLimits } from "../core/log/RecentEntries.js"
 
-export const budgetedEntriesLimits: RecentEntriesLimits = {
+export const budgetedEntriesLimits = ({ of }: Budget): RecentEntriesLimits => ({
   entriesMax: recentEntriesLimits.entriesMax,
   get bytesMax() {
-    return processMemory.capped(recentEntriesLimits.bytesMax, 1 / 16)
+    return of.metadataTail.capped(recentEntriesLimits.bytesMax)
   }
-}
+})

@@ -15,13 +15,14 @@ import { parseFilter } from "@effectmq/messaging/topics/core/TopicFilter"
 import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { Delivery, handOutGate, messageGate, notStored, retainedSource } from "../sessions/core/outbound/Delivery.js"
 import type { Session } from "../sessions/core/Session.js"
 import type { SessionContext } from "../sessions/core/SessionPorts.js"
 import type { StoredDelivery, StoredWill } from "../sessions/core/SessionRecords.js"
 import { readOrigin, readWillOrigin } from "../sessions/core/Origins.js"
-import { mustUnload, UnloadedMessage, unloadedBytesMin, unloadedOf } from "../sessions/core/outbound/UnloadedMessage.js"
+import { UnloadedMessage, unloadedBytesMin, unloadedOf } from "../sessions/core/outbound/UnloadedMessage.js"
 import { DormantSessions } from "../persistence/DormantSessions.js"
 import type { RestoreParked } from "../handover/CarriedSessions.js"
 import { makeSession, noLimits } from "../persistence/makeSession.js"
@@ -171,10 +172,11 @@ const fetchFrom = (
   kept: { bytes: number }
 ): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
+    const { offlineInflight } = (yield* MemoryBudget).of
     let next = 0
     const keep = (place: Wanted, message: Message | undefined): void => {
       if (message === undefined) return
-      const isUnloaded = place.canUnload && message.sizeBytes >= unloadedBytesMin && mustUnload(kept.bytes)
+      const isUnloaded = place.canUnload && message.sizeBytes >= unloadedBytesMin && kept.bytes >= offlineInflight.bytesMax
       place.message = isUnloaded ? unloadedOf(message) : message.compact()
       kept.bytes += place.message.sizeBytes
     }

@@ -331,7 +331,7 @@ export class TenantTable {
         journal: opened.store,
         pipeline: this.pipeline,
         options,
-        counters: new SessionCounters(),
+        counters: new SessionCounters(space.log.budget),
         slices: makeSlicesOf("mqtt.sessions", space.time),
         answers: new Slices((task) => space.time.afterTick(task), answersPerTurn),
         exclusiveByFilter: new ExclusiveFilters<Session>(space),

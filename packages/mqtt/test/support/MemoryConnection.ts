@@ -1,6 +1,7 @@
 /**
  * A connection without a network: what the machine writes is gathered, and cut into packets by `mqtt-packet`.
  */
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
 import type {
@@ -16,9 +17,10 @@ export type Packet = mqtt.Packet & { readonly [field: string]: unknown }
 
 let nextId = 1
 
-const unlimitedBudget = (): ConnectionBudget => {
+const unlimitedBudget = (node: Budget): ConnectionBudget => {
   const memory = new MemoryAccount([])
   return {
+    node,
     charge: () => false,
     yield: (resume) => void setImmediate(resume),
     holdInput: () => () => {},
@@ -34,7 +36,7 @@ export class MemoryConnection implements Connection {
   readonly id = nextId++
   readonly transport: TransportKind = "tcp"
   readonly isQuic = false
-  readonly budget = unlimitedBudget()
+  readonly budget: ConnectionBudget
   readonly receivedBytes = 0
   readonly sentBytes = 0
   readonly remoteAddress = "127.0.0.1"
@@ -53,7 +55,8 @@ export class MemoryConnection implements Connection {
   readonly received: Array<Packet> = []
   private readonly parser: mqtt.Parser
 
-  constructor(version: 3 | 4 | 5) {
+  constructor(version: 3 | 4 | 5, budget: Budget = noBudget) {
+    this.budget = unlimitedBudget(budget)
     this.parser = mqtt.parser({ protocolVersion: version })
     this.parser.on("packet", (packet) => this.received.push(packet as Packet))
     this.parser.on("error", (error: Error) => {

@@ -19,6 +19,7 @@ import type { RightsLoss } from "@effectmq/security/login/Rights"
 import type { TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import { type Budget, noBudget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as mqtt from "mqtt-packet"
@@ -40,6 +41,7 @@ import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { MemoryConnection, type Packet } from "./MemoryConnection.js"
 
 export interface WorldOptions {
+  readonly budget?: Budget
   readonly mqtt?: Partial<MqttOptions>
   readonly sources?: number
   readonly feedQueueMax?: number
@@ -166,10 +168,12 @@ export class MqttWorld {
     const engines = ShardEngines.make([engine])
     const routes = new RouteTable(sources)
     const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
-    const log = new MessageLog(logShards, time, run, (publish) => space.committed(publish))
+    const { budget = noBudget } = this.given
+    const log = new MessageLog(logShards, time, run, (publish) => space.committed(publish), undefined, undefined, budget)
     const space: TenantSpace = new TenantSpace(
       {
         tenant: "default",
+        refusesState: (isMovable) => budget.refusesState("default", isMovable),
         routes,
         log,
         retained: await Effect.runPromise(
@@ -228,7 +232,7 @@ export class MqttWorld {
     })
     this.serve = this.tenants.beginRestore()
     if (restoreMs !== undefined) time.advance(restoreMs)
-    this.tenant = await Effect.runPromise(this.tenants.open("default"))
+    this.tenant = await Effect.runPromise(Effect.provideService(this.tenants.open("default"), MemoryBudget, budget))
     if (restoreMs === undefined) this.serve()
     for (const [index, shard] of logShards.entries()) shard.slowReads = slow[index] as boolean
   }
@@ -276,7 +280,7 @@ export class MqttWorld {
   }
 
   client(version: 3 | 4 | 5 = 5): WorldClient {
-    const connection = new MemoryConnection(version)
+    const connection = new MemoryConnection(version, this.given.budget)
     const machine = new ClientConnection(connection, this.context)
     connection.handler = machine
     return new WorldClient(this, connection, machine, version)

@@ -70,8 +70,7 @@ export class AccountPool {
 
   /** The account's balance has changed by `bytes`. For `MemoryAccount`. */
   record(account: MemoryAccount, bytes: number): void {
-    if (bytes > 0) this.allowance.take(bytes)
-    else this.allowance.release(-bytes)
+    this.allowance.change(bytes)
     if (account.bytes > guaranteedBytes) this.large.add(account)
     else if (account.bytes - bytes > guaranteedBytes) this.large.delete(account)
   }

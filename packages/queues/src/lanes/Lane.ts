@@ -213,7 +213,7 @@ export class Lane implements LaneStoreOwner {
   private enter(entry: Entry, message: QueueMessage): void {
     const size = message.sizeBytes
     this.windowBytes += size
-    this.budget.usedBytes += size + entryBytes
+    this.budget.ready.take(size + entryBytes)
     this.window.push(entry)
   }
 
@@ -295,7 +295,7 @@ export class Lane implements LaneStoreOwner {
   private left(entry: Entry): void {
     const size = (entry.message as QueueMessage).sizeBytes
     this.windowBytes -= size
-    this.budget.usedBytes -= size + entryBytes
+    this.budget.ready.release(size + entryBytes)
     if (this.keptCount > 0) this.keptCount--
   }
 

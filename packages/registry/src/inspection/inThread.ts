@@ -2,14 +2,14 @@
  * Runs an inspection in the process's one thread for them: the libraries take up to a second for a schema within the limits, and cannot
  * yield. The thread starts with the first call and ends a while after the last. If it dies, its call fails and the next gets a new one.
  *
- * On a small node, the thread also ends once its heap has grown, because only that returns all of its memory.
+ * The thread also ends once its heap has outgrown its share of the budget, because only that returns all of its memory.
  *
  * Tenants take turns. A call that is interrupted while it waits costs nothing.
  */
 import { Worker } from "node:worker_threads"
 import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
+import { threadShares, youngGenerationMebibytes } from "@effectmq/runtime/memory/threadShares"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { InvalidSchema } from "../ParsedSchema.js"
@@ -36,11 +36,10 @@ const stop = async (): Promise<void> => {
 const idleThread = new IdleThread(stop)
 
 const start = (): Worker => {
-  const { isAmple, limitBytes, workingBytes } = processMemory
   // The stack is that of the main thread, which compiles what passes here. A lower limit of the heap could end the whole process, because
   // V8 cannot stop a thread inside `JSON.parse`.
-  const resourceLimits = { maxOldGenerationSizeMb: 1024, stackSizeMb: 1, ...(!isAmple && { maxYoungGenerationSizeMb: 3 }) }
-  const worker = new Worker(script, { execArgv: [], resourceLimits, workerData: { limitBytes, workingBytes } })
+  const resourceLimits = { maxOldGenerationSizeMb: 1024, stackSizeMb: 1, maxYoungGenerationSizeMb: youngGenerationMebibytes() }
+  const worker = new Worker(script, { execArgv: [], resourceLimits, workerData: { decoding: threadShares.decoding } })
   const ended = (why: unknown) => {
     if (current !== worker) return
     current = undefined
@@ -60,7 +59,7 @@ const ask = (call: unknown) =>
     worker.ref()
     answered = (answer, heapBytes) => {
       answered = undefined
-      if (heapBytes > processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 4)) return resolve(stop().then(() => answer))
+      if (heapBytes > 2 * threadShares.decoding) return resolve(stop().then(() => answer))
       worker.unref()
       idleThread.release()
       resolve(answer)

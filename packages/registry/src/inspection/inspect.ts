@@ -3,8 +3,8 @@
  */
 import { createHash } from "node:crypto"
 import { Cache } from "@effectmq/runtime/caches/Cache"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Compatibility } from "@effectmq/schemas/metadata/Registry"
+import { threadShares } from "@effectmq/runtime/memory/threadShares"
 import { limits } from "../limits.js"
 import { InvalidSchema, type ParsedSchema, type SchemaSource, type SchemaText } from "../ParsedSchema.js"
 import { parseSchema } from "../formats/parseSchema.js"
@@ -38,7 +38,7 @@ export const tooManyVersions = (version: number): InvalidSchema =>
 export const parsedBytesOf = (source: SchemaSource): number => 8 * Math.max(lengthOf(source), 1000)
 
 /** Schemas stay parsed for the next comparison. */
-const parsedByHash = new Cache<string, ParsedSchema>({ bytesMax: () => processMemory.cappedIfScarce(25 * 1024 * 1024, 1 / 16) })
+const parsedByHash = new Cache<string, ParsedSchema>({ bytesMax: () => Math.min(25 * 1024 * 1024, threadShares.decoding / 2) })
 
 const parsedOf = (source: SchemaSource): ParsedSchema => {
   const hash = createHash("sha256").update(JSON.stringify(source)).digest("base64")

@@ -1,18 +1,18 @@
 /**
  * A decoded payload as the admin API shows it.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type JsonReplacer, stringifyExact } from "@effectmq/schemas/json/ExactJson"
+import { threadShares } from "@effectmq/runtime/memory/threadShares"
 import type { ParsedSchema } from "../ParsedSchema.js"
 import { PayloadError } from "../PayloadError.js"
 
 export type ShownValue = { readonly json: string } | { readonly error: string }
 
-/** The objects of a payload can take this many times its size, and the text is copied several times. */
-const [payloadCost, textCost] = [64, 16]
+/** The share for decoded values must be this many times the size of a payload, and of its text, which is copied several times. */
+const [payloadCost, textCost] = [8, 2]
 
 const checkSize = (bytes: number, cost: number): void => {
-  if (!processMemory.isAmple && bytes * cost > processMemory.workingBytes)
+  if (bytes * cost > threadShares.decoding)
     throw new PayloadError("the value is too large to be shown by this node: see node.memoryBytes")
 }
 

@@ -1,6 +1,7 @@
 /**
  * What all connections of a node share.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ConsumerRules } from "../consumers/ConsumerPorts.js"
 import type { Consumers } from "../consumers/Consumers.js"
 import type { Members } from "../consumers/Members.js"
@@ -32,6 +33,7 @@ export const requestBytesMax = 16 * 1024 * 1024
 
 export interface Broker {
   readonly settings: Live<Settings>
+  readonly budget: Budget
   readonly capacities: Capacities
   readonly clients: Clients
   readonly topics: Topics

@@ -6,6 +6,7 @@ import type { HeldRules } from "@effectmq/messaging/delayed/HeldRecords"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AnswerOf, CallOf, ConsumerCall, ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type * as Effect from "effect/Effect"
 import type { LogRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
@@ -40,6 +41,7 @@ export interface ConsumerRules extends HeldRules {
 }
 
 export interface ConsumerPorts extends Calls<"Read"> {
+  readonly budget: Budget
   readonly rules: ConsumerRules
   readonly metadata: MetadataService
   readonly writers: PartitionWriters

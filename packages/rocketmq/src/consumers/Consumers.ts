@@ -12,7 +12,6 @@ import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metad
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantRetirement } from "@effectmq/metadata/views/TenantRetirement"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/nodes/rpc/NodeRpcPeers"
@@ -29,6 +28,7 @@ import {
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { fetchLimits, fetchWaitMsMax, topicPartitions } from "@effectmq/topics/TopicPartitions"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -36,7 +36,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { admitCall, type SlotCall } from "./admitCall.js"
 import { LeaseHandover } from "./LeaseHandover.js"
-import { pacedRead } from "./pacedRead.js"
+import { pacedRead, takeForTurn } from "./pacedRead.js"
 import type { Calls, ConsumerPorts, ConsumerRules } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
@@ -64,10 +64,13 @@ export interface Consumers extends Calls<Exclude<ConsumerCall, "Unresolved">> {
 /** The longest `waitMs`. */
 export const pollMsMax = fetchWaitMsMax
 
+/** About the most that one read returns. */
+const readBytes = 1024 * 1024
+
 /** From one shard group of another node at once. */
-const remoteReadsMax = (): number => Math.max(2, processMemory.capped(16, 1 / 16 / (1024 * 1024)))
+const remoteReadsMax = ({ of }: Budget): number => Math.max(2, Math.min(16, of.remoteReads.countOf(readBytes)))
 /** For the `SharedReader`s of this node, from one shard group at once. */
-const sharedReadsMax = (): number => Math.max(2, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 32 / (1024 * 1024)))
+const sharedReadsMax = ({ of }: Budget): number => Math.max(2, of.sharedReads.countOf(readBytes))
 const repeats = Schedule.max([Schedule.spaced(100), Schedule.recurs(25)])
 
 type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
@@ -188,6 +191,7 @@ const serve = (parts: NodeParts) =>
 export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
+    const budget = yield* MemoryBudget
     const partitions = yield* topicPartitions
     const localReads = yield* partitionReads
     let callsAt: (shardGroupId: number | undefined) => unknown = () => undefined
@@ -226,7 +230,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
       Effect.suspend(() => {
         const shardGroupId = byPartition(call)
         if (call.bytesMax === 0 || callsAt(shardGroupId) === calls) return read(call)
-        const turns = turnsByShardGroup.get(shardGroupId) ?? inTurns(remoteReadsMax())
+        const turns = turnsByShardGroup.get(shardGroupId) ?? inTurns(remoteReadsMax(budget))
         turnsByShardGroup.set(shardGroupId, turns)
         return turns(read(call))
       })
@@ -234,14 +238,17 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
     /** Any number of groups may read at once. The intake is checked in a read's turn, so that the reads before it have been counted. */
     const sharedRead: typeof Read = (call) =>
       Effect.suspend(() => {
-        if (call.bytesMax === 0 || !processMemory.isScarce) return Read(call)
+        if (call.bytesMax === 0) return Read(call)
         const shardGroupId = byPartition(call)
-        const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
+        const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax(budget))
         sharedTurnsByShardGroup.set(shardGroupId, turns)
         // Reads from memory finish at once, so hundreds of them and their collections would otherwise share one turn of the event loop.
-        return turns(Effect.andThen(nextTurnOf("rocketmq.shared-read"), pacedRead(Read(call))))
+        const turnWithRoom = Effect.suspend(() =>
+          takeForTurn(budget.of.sharedReads, readBytes) ? Effect.void : nextTurnOf("rocketmq.shared-read")
+        )
+        return turns(Effect.andThen(turnWithRoom, pacedRead(budget.intake, Read(call))))
       })
-    const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
+    const { calls, homes } = yield* serve({ budget, rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({
       local: calls,
       serve: Effect.flatMap(Layer.build(ConsumerRpcs.toLayer(calls)), (context) =>

@@ -5,10 +5,11 @@
  * Only committed records are kept, until nobody has asked for two seconds. When the memory is taken nothing more is kept, so many
  * consumers do not push each other out.
  */
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** The records of one read. */
@@ -55,7 +56,7 @@ export class RecordRun {
 /** Worth reading at once. */
 export const runBytes = 512 * 1024
 
-const keptBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
+const keptBytesMax = 32 * 1024 * 1024
 /** A small batch can be a view of a larger buffer. */
 const viewBytes = 128 * 1024
 const expiryMs = 1000
@@ -68,13 +69,18 @@ interface Kept {
 
 export class RecordRuns {
   private readonly keptByKey = new Map<string, Kept>()
-  private keptBytes = 0
+  private readonly memory: Allowance
   private isExpiring = false
 
-  constructor(private readonly time: Pick<Time, "after">) {}
+  constructor(
+    private readonly time: Pick<Time, "after">,
+    memory: Allowance = noBudget.of.recordRuns
+  ) {
+    this.memory = memory.upTo(() => keptBytesMax)
+  }
 
   get hasRoom(): boolean {
-    return this.keptBytes + runBytes <= keptBytesMax()
+    return runBytes <= this.memory.freeBytes
   }
 
   /** `reader` names the partition and who reads it. The run is the caller's until it is kept again. */
@@ -86,9 +92,9 @@ export class RecordRuns {
     if (run.isOver) return
     const key = `${run.nextOffset} ${reader}`
     const countedBytes = Math.max(run.sizeBytes, viewBytes)
-    if (this.keptBytes + countedBytes > keptBytesMax() || this.keptByKey.has(key)) return
+    if (this.keptByKey.has(key) || !this.memory.tryTake(countedBytes)) return
     this.keptByKey.set(key, { run, countedBytes, isOld: false })
-    this.keptBytes += countedBytes
+
     this.expireLater()
   }
 
@@ -96,7 +102,7 @@ export class RecordRuns {
     const kept = this.keptByKey.get(key)
     if (kept === undefined) return undefined
     this.keptByKey.delete(key)
-    this.keptBytes -= kept.countedBytes
+    this.memory.release(kept.countedBytes)
     return kept.run
   }
 

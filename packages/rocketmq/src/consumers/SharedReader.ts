@@ -18,11 +18,11 @@ import {
   unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { noteCopied } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import { noRoom } from "./noRoom.js"
-import { isIntakeLimited } from "./pacedRead.js"
+
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type ConsumerPorts, endsOnly } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "./deadLetterIdOf.js"
@@ -48,7 +48,7 @@ interface Harvest {
 }
 
 /** Each call whose client stops reading holds an answer, so a small node gives shorter ones. */
-const answerBytesMaxNow = (): number => processMemory.capped(2 * 1024 * 1024, 1 / 512)
+const answerBytesMaxNow = ({ of }: Budget): number => of.pullAnswer.capped(2 * 1024 * 1024)
 const readBytesMax = 256 * 1024
 /** About what an unsettled record takes in `Leases`. */
 export const leaseBytes = 256
@@ -155,7 +155,7 @@ export class SharedReader {
 
   /** The delivery limit is applied here, since `Leases` would drop the record. */
   private limitsOf(cursor: Cursor) {
-    const allBytesMax = processMemory.stateLimit(processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 16))
+    const allBytesMax = this.ports.budget.of.leases.bytesMax
     const room = Math.max(outstandingMin, allBytesMax / leaseBytes - this.cursors.outstandingBeside(cursor))
     return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax: Math.min(room, this.unacknowledgedMax) }
   }
@@ -204,7 +204,7 @@ export class SharedReader {
         const result = yield* Effect.result(this.take((first + at) % partitions, call, matches, harvest))
         if (result._tag === "Failure") harvest.failure = result.failure
         // A further read may have to wait, and leased records must not wait until their client has given up.
-        if (harvest.deliveries.length > 0 && isIntakeLimited()) break
+        if (harvest.deliveries.length > 0 && this.ports.budget.intake.isLimited) break
       }
       // Other members sleep until a time that does not count with the new leases.
       if (harvest.deliveries.length > 0) this.wake()
@@ -237,7 +237,7 @@ export class SharedReader {
       if (from === undefined)
         this.ports.rules.onTooManyUnacknowledged(this.topic.tenant, leases.outstandingCount < this.unacknowledgedMax)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
-      const answerBytesMax = answerBytesMaxNow()
+      const answerBytesMax = answerBytesMaxNow(this.ports.budget)
       const bytesMax = Math.min(readBytesMax, answerBytesMax)
       const read = yield* this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax, waitMs: 0 })
       if (cursor.leases !== leases || this.hasLeft) return

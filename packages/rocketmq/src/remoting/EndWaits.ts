@@ -4,16 +4,13 @@
  *
  * Invariant: a pull learns of a failure, or that there is no message, only from a call that began after it. An older answer could make its offset look invalid.
  */
-import { WaitingRequests, waitingCallBytes } from "@effectmq/runtime/memory/WaitingRequests"
+import { holdWhileWaiting, waitingCallBytes } from "@effectmq/runtime/memory/holdWhileWaiting"
 import type { AnswerOf, CallOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { Broker } from "../broker/Broker.js"
 import { Refusal } from "../core/Refusal.js"
 
 type Poll = Omit<CallOf<"Read">, "bytesMax">
 type Ends = AnswerOf<"Read"> | Refusal
-
-/** The pending pulls of all connections, and their calls. */
-export const pendingPulls = new WaitingRequests()
 
 interface Waiter {
   readonly untilMs: number
@@ -27,13 +24,15 @@ class SharedWait {
   private readonly waiters = new Set<Waiter>()
   private calls = 0
   private cancelCall = () => {}
-  private readonly uncount = pendingPulls.add(waitingCallBytes)
+  private readonly uncount: () => void
 
   constructor(
-    private readonly broker: Pick<Broker, "consumers" | "run">,
+    private readonly broker: Pick<Broker, "budget" | "consumers" | "run">,
     private readonly poll: Poll,
     private readonly ended: () => void
-  ) {}
+  ) {
+    this.uncount = holdWhileWaiting(broker.budget.of.waitingRequests, waitingCallBytes)
+  }
 
   join(done: Waiter["done"]): () => void {
     const waiter = { untilMs: performance.now() + this.poll.waitMs, earlierCalls: this.calls, done }
@@ -81,7 +80,11 @@ class SharedWait {
 const waitsByBroker = new WeakMap<object, Map<string, SharedWait>>()
 
 /** Calls `done` with the ends of the queue, once it has a message at `from` or the time is over. Returns a function that cancels the wait. */
-export const waitForEnds = (broker: Pick<Broker, "consumers" | "run">, poll: Poll, done: (ends: Ends) => void): (() => void) => {
+export const waitForEnds = (
+  broker: Pick<Broker, "budget" | "consumers" | "run">,
+  poll: Poll,
+  done: (ends: Ends) => void
+): (() => void) => {
   const waitsByKey = waitsByBroker.get(broker) ?? new Map<string, SharedWait>()
   waitsByBroker.set(broker, waitsByKey)
   // A call to a former owner does not learn of new messages.

@@ -7,6 +7,7 @@
  * - A request that waits while its client logs in again, as it does with its first heartbeat, continues under the new login.
  * - Only a pull ends with its connection: clients send their last offsets one way, and close.
  */
+import { holdWhileWaiting } from "@effectmq/runtime/memory/holdWhileWaiting"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
@@ -31,7 +32,6 @@ import { Refusal, refuse } from "../core/Refusal.js"
 import { adminHandlers } from "./admin/handlers.js"
 import { readHeartbeat } from "./bodies.js"
 import { commitOffset, groupOffset, noRoomToWait, offsetAtTime, pull, queueEnd } from "./consume.js"
-import { pendingPulls } from "./EndWaits.js"
 import { checkSubscription, groupMembers, heartbeat, lockQueues, unregister } from "./membership.js"
 import { clusterInfo, route } from "./nameServer.js"
 import { endTransaction, recall, send, sendBack, sendCode, transactionCheck } from "./produce.js"
@@ -275,7 +275,7 @@ export class RemotingConnection implements ConnectionHandler {
       "pending pulls of a connection",
       this.pullsMax
     )
-    const mayWait = this.pulls.size < guaranteedPulls || !pendingPulls.isFull
+    const mayWait = this.pulls.size < guaranteedPulls || !this.broker.budget.of.waitingRequests.isFull
     // A few pulls may still look for messages, so that idle queues do not keep the others from being read.
     if (!mayWait && this.lookingPulls >= guaranteedPulls) refuse("busy", noRoomToWait)
     let interrupt: (() => void) | undefined
@@ -294,7 +294,7 @@ export class RemotingConnection implements ConnectionHandler {
     })
     if (isAnswered) return
     this.pulls.add(cancel)
-    uncount = pendingPulls.add(pullBytes)
+    uncount = holdWhileWaiting(this.broker.budget.of.waitingRequests, pullBytes)
     if (!mayWait) this.lookingPulls++
     this.budget.charge(fiberUnits)
   }

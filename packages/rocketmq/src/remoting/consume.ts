@@ -1,10 +1,11 @@
 /**
  * Pulls and offsets. Push consumers pull too, and wait here at the end of a queue.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { endsOnly } from "../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { inTurnWithRoom, nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { RecordRun, runBytes } from "../consumers/RecordRuns.js"
@@ -18,7 +19,7 @@ import { filterOf, filterText } from "../core/Filter.js"
 import { fromRecord, identified } from "../core/Message.js"
 import { groupOfRetryTopic } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
-import { chargingExcess, isIntakeLimited, pace } from "../consumers/pacedRead.js"
+import { chargingExcess, pace, takeForTurn } from "../consumers/pacedRead.js"
 import { checkPartition, checkRead } from "../broker/Topics.js"
 import { waitForEnds } from "./EndWaits.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
@@ -27,13 +28,13 @@ const pullFlag = { commits: 1, waits: 2, hasFilter: 4 } as const
 const messagesMax = 1024
 export const noRoomToWait = "the node has no memory for more pending pulls"
 /** Each connection that stops reading holds an answer, so a small node gives shorter ones. */
-const answerBytesMaxNow = (): number => processMemory.capped(1024 * 1024, 1 / 512)
+const answerBytesMaxNow = ({ of }: Budget): number => of.pullAnswer.capped(1024 * 1024)
 
 /** With less spare memory than this, a connection gets no further messages until its earlier answers have been sent. */
 const spareBytesMin = 64 * 1024 * 1024
 
-const isBehind = (connection: Request["client"]["connection"]): boolean =>
-  connection.saturated || (processMemory.spareBytes < spareBytesMin && connection.bufferedBytes() > longAnswerBytesMin)
+const isBehind = (connection: Request["client"]["connection"], { of }: Budget): boolean =>
+  connection.saturated || (of.answers.bytesMax < spareBytesMin && connection.bufferedBytes() > longAnswerBytesMin)
 
 const queueOf = (request: Request) => {
   const topic = request.broker.topics.readable(request.client, request.text("topic"))
@@ -59,10 +60,10 @@ const longAnswerBytesMin = 128 * 1024
 export const shortReadsPerTurn = 32
 const turnsByBroker = new WeakMap<Request["broker"], { readonly long: InTurn; readonly short: InTurn }>()
 
-/** Lets one long read pass in each turn of the event loop. Short reads are limited only if memory is scarce. */
+/** Lets one long read pass in each turn of the event loop. Short reads wait for a turn only once their share of the memory is used up. */
 const turnOfRead = (broker: Request["broker"], expectedBytes: number): Effect.Effect<void> => {
   const isLong = expectedBytes >= longAnswerBytesMin
-  if (!isLong && !processMemory.isScarce) return Effect.void
+  if (!isLong && takeForTurn(broker.budget.of.pullsPerTurn, longAnswerBytesMin)) return Effect.void
   const turns = turnsByBroker.get(broker) ?? { long: inTurns(1), short: inTurns(shortReadsPerTurn) }
   turnsByBroker.set(broker, turns)
   return (isLong ? turns.long : turns.short)(nextTurnOf("rocketmq.pull"))
@@ -122,7 +123,7 @@ export const pull = (
       () => undefined
     )
   }
-  const answerBytesMax = answerBytesMaxNow()
+  const answerBytesMax = answerBytesMaxNow(broker.budget)
   const expectedBytes = Math.min(answerBytesMax, countMax * session.messageBytes)
   const reader = `${place.topicId} ${place.partition} ${group}`
   let isHeldBack = false
@@ -141,7 +142,7 @@ export const pull = (
       },
       body
     })
-    const mustWait = isHeldBack || isBehind(client.connection) || (!isPaced && isIntakeLimited())
+    const mustWait = isHeldBack || isBehind(client.connection, broker.budget) || (!isPaced && broker.budget.intake.isLimited)
     if (mustWait && from >= startOffset && from < endOffset) {
       // The client pulls again when it has read the answers before this one.
       broker.runs.keep(reader, run)
@@ -174,11 +175,11 @@ export const pull = (
     if (writer.count === 0) return answer(responseCode.noMatch, run.nextOffset)
     session.messageBytes = Math.ceil(writer.sizeBytes / writer.count)
     broker.delivered.value += writer.count
-    processMemory.allocated(writer.sizeBytes)
+    noteAllocated(writer.sizeBytes)
     return answer(responseCode.success, run.nextOffset, writer.finish())
   }
 
-  const kept = isIntakeLimited() ? undefined : broker.runs.take(reader, from)
+  const kept = broker.budget.intake.isLimited ? undefined : broker.runs.take(reader, from)
   if (kept !== undefined) return void done(broker.attempt(() => answerFrom(kept)))
   // A filter may match little.
   let wantedBytes = Math.max(expectedBytes, filter !== undefined || broker.runs.hasRoom ? runBytes : 1)
@@ -192,19 +193,19 @@ export const pull = (
   const read = (bytesMax: number) =>
     Effect.suspend(() => {
       // Other pulls of the connection may have been answered while this one waited.
-      isHeldBack ||= isBehind(client.connection)
+      isHeldBack ||= isBehind(client.connection, broker.budget)
       return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
     })
   /** A read waits for the intake while memory is short, and otherwise for its turn. If that changes meanwhile, it waits for the other. */
   const fetch = (): ReturnType<typeof read> => {
-    isHeldBack = isBehind(client.connection)
+    isHeldBack = isBehind(client.connection, broker.budget)
     if (isHeldBack) return read(0)
-    isPaced = isIntakeLimited()
+    isPaced = broker.budget.intake.isLimited
     // A pull that has met a shortage reads nothing ahead, also if the shortage ends while it waits.
     if (isPaced) wantedBytes = Math.max(expectedBytes, 1)
-    return Effect.flatMap(isPaced ? pace(expectedBytes) : turnOfRead(broker, expectedBytes), () => {
-      if (isPaced !== isIntakeLimited()) return fetch()
-      return isPaced ? chargingExcess(expectedBytes, read(wantedBytes)) : read(wantedBytes)
+    return Effect.flatMap(isPaced ? pace(broker.budget.intake, expectedBytes) : turnOfRead(broker, expectedBytes), () => {
+      if (isPaced !== broker.budget.intake.isLimited) return fetch()
+      return isPaced ? chargingExcess(broker.budget.intake, expectedBytes, read(wantedBytes)) : read(wantedBytes)
     })
   }
   const answer = (read: AnswerOf<"Read"> | Refusal) =>

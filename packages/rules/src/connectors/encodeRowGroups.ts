@@ -3,25 +3,26 @@
  */
 import type { ExportError, FileEncoder } from "@effectmq/export/FileEncoder"
 import { decodedSizeOf } from "@effectmq/topics/TopicReader"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
 import type { LogRecord } from "../Connector.js"
 
 /** A batch is in memory three times: as records, as row groups and as a file. */
-export const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 32)
+export const batchBytesMax = ({ of }: Budget): number => of.parquetFile.capped(32 * 1024 * 1024)
 
 /** A row group is copied about eight times on its way through the encoder's thread. */
-const rowGroupBytes = (): number => processMemory.capped(8 * 1024 * 1024, 1 / 128)
+const rowGroupBytes = ({ of }: Budget): number => of.rowGroup.capped(8 * 1024 * 1024)
 
 /** Returns the whole file. */
 export const encodeRowGroups = (encoder: FileEncoder, records: ReadonlyArray<LogRecord>): Effect.Effect<Buffer, ExportError> =>
   Effect.gen(function* () {
+    const budget = yield* MemoryBudget
     const parts: Array<Uint8Array> = []
     let [start, bytes] = [0, 0]
     for (const [at, record] of records.entries()) {
       bytes += decodedSizeOf(record)
-      if (bytes < rowGroupBytes() && at < records.length - 1) continue
+      if (bytes < rowGroupBytes(budget) && at < records.length - 1) continue
       parts.push(yield* encoder.write(records.slice(start, at + 1)))
       start = at + 1
       bytes = 0

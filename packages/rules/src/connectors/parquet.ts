@@ -185,7 +185,7 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
       sink: {
         recordsMax: Number.POSITIVE_INFINITY,
         get bytesMax() {
-          return batchBytesMax()
+          return batchBytesMax(job.host.budget)
         },
         gatherMs: flushSeconds * 1000,
         turns,

@@ -1,15 +1,14 @@
 /** Runs the delivery loop for a batch of a stored topic. */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
-import { copiesOfRecords } from "../memory/BatchRoom.js"
+import { copiesOfRecords } from "../memory/BatchTurn.js"
 import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "../Connector.js"
 import { Delivery } from "./Delivery.js"
 import { finishFirst } from "./finishFirst.js"
 import type { Job } from "../jobs/Job.js"
-import { withCopyRoom } from "../memory/withCopyRoom.js"
+import { inCopyTurn } from "../memory/inCopyTurn.js"
 
 export interface BatchReader {
   /** Is checked before each request. */
@@ -48,7 +47,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     withRoom:
       job.kind === "rule" || sink.turns !== undefined
         ? undefined
-        : (some, request) => withCopyRoom(job, valueBytesOf(some), request),
+        : (some, request) => inCopyTurn(job, valueBytesOf(some), request),
     send: (some, outcomes) => {
       // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
       if (hasSent) noteAllocated(copiesOfRecords * valueBytesOf(some))
@@ -80,7 +79,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
   })
   if (sink.turns !== undefined) return delivery.run(() => undefined)
   const shrink = Effect.sync(() => {
-    if (processMemory.isScarce && reader.dropBuffers?.() === true) for (const record of records) copyBytesOf(record)
+    if (reader.dropBuffers?.() === true) for (const record of records) copyBytesOf(record)
   })
   const untilLost = job.retried((_, advanced) =>
     delivery.run(advanced).pipe(

@@ -19,7 +19,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
-import { BatchRoom } from "../memory/BatchRoom.js"
+import { BatchTurn } from "../memory/BatchTurn.js"
 import { type LogRecord, Outage, outageOf, type Sink } from "../Connector.js"
 import { decompressionPace } from "../memory/decompressionPace.js"
 import { deliverBatch } from "./deliverBatch.js"
@@ -139,12 +139,12 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
       yield* Effect.forkScoped(Effect.andThen(save, trim).pipe(repeatEvery(saveEveryMs)))
 
-      const room = new BatchRoom(job, sink)
+      const turn = new BatchTurn(job, sink)
       // A sink that takes turns bounds the memory of its batches itself, and other connectors would wait for its turn during a pause.
       const { turns } = sink
-      const pace = turns === undefined ? decompressionPace(job, (ms) => room.prolongTurn(ms)) : undefined
+      const pace = turns === undefined ? decompressionPace(job, (ms) => turn.prolongTurn(ms)) : undefined
       const reader = new TopicReader(given, partition, shard, pace)
-      const limitsNow = () => (turns === undefined ? { recordsMax: sink.recordsMax, bytesMax: room.bytesMax } : sink)
+      const limitsNow = () => (turns === undefined ? { recordsMax: sink.recordsMax, bytesMax: turn.bytesMax } : sink)
       const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position.offset, limits)
       let ahead: { readonly from: number; readonly read: Effect.Success<ReturnType<typeof batchOf>> } | undefined
       // A read that fails here is repeated, and reported, when its turn comes.
@@ -153,7 +153,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       const release = Effect.sync(() => {
         ahead = undefined
         reader.release()
-        room.leave()
+        turn.leave()
       })
       yield* Effect.addFinalizer(() => release)
       // Every kind of sink gets its batches from here. The check precedes each read and each attempt to send.
@@ -169,7 +169,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         position.passRemoved()
         let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(limitsNow())
         ahead = undefined
-        if (turns === undefined && !room.hold(sizeOf(read.records), reader.heldBytes))
+        if (turns === undefined && !turn.hold(sizeOf(read.records), reader.heldBytes))
           read = { records: [], until: position.offset, isFull: false }
         if (read.until > position.until) read = endingAt(read, position.until)
         const end = sink.endOf?.(read.records)
@@ -237,12 +237,12 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       })
       working()
       for (let isBehind = false; ;) {
-        if (!isBehind || !room.mayStay || (ahead === undefined && !reader.hasMore(position.offset))) yield* release
+        if (!isBehind || !turn.mayStay || (ahead === undefined && !reader.hasMore(position.offset))) yield* release
         if (ahead === undefined) yield* idle
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)
         // A sink that takes turns gives up its turn and its batch while it waits.
         isBehind = yield* turns === undefined
-          ? Effect.andThen(room.enter(), deliver)
+          ? Effect.andThen(turn.enter(), deliver)
           : job.retried(() => turns.run(Effect.ensuring(deliver, release), job))
         yield* commit
         yield* nextTurnOf("rules.follow-partition")

@@ -3,7 +3,6 @@
  *
  * Invariant: nothing waits for a rule. Events wait in a bounded queue, and those that do not fit are counted as skipped.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { Input } from "../core/Frame.js"
@@ -64,7 +63,7 @@ export class EventQueue {
     const [rule] = this.rulesByEvent.get(name)?.values() ?? []
     if (rule === undefined) return
     if (!this.isWorking) void this.work()
-    const isFull = this.waitingBytes > processMemory.stateLimit(rule.job.host.currentSettings()[setting])
+    const isFull = this.waitingBytes > rule.job.host.budget.of.ruleEvents.capped(rule.job.host.currentSettings()[setting])
     if (isFull) return void this.skippedByEvent.set(name, 1 + (this.skippedByEvent.get(name) ?? 0))
     const event = make()
     this.waitingBytes += event.sizeBytes + eventOverheadBytes

@@ -6,7 +6,6 @@
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
@@ -24,7 +23,7 @@ import { consumeQueue } from "../delivery/consumeQueue.js"
 import type { DeadLetterTopic } from "../jobs/deadLetterTopics.js"
 import type { Job } from "../jobs/Job.js"
 import { type OutputIds, outputIdsIn } from "./outputIds.js"
-import { OutputRoom } from "../memory/OutputRoom.js"
+import { OutputLine } from "../memory/OutputLine.js"
 import { runJq } from "../jq/runJq.js"
 
 /** What is known of a message once the rule has something to do with it. */
@@ -63,7 +62,7 @@ const notAccepted = "the destination rejected an output"
 export class RunningRule {
   /** The published messages whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
   readonly openTakes = new Set<{ readonly sinceMs: number }>()
-  private readonly room = new OutputRoom(() => processMemory.stateLimit(this.job.host.currentSettings()[outputSetting]))
+  private readonly outputs: OutputLine
   /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
   private waitingCount = 0
   /** Messages pass through jq in their order. */
@@ -72,7 +71,9 @@ export class RunningRule {
   constructor(
     readonly job: Job,
     readonly compiled: CompiledRule
-  ) {}
+  ) {
+    this.outputs = new OutputLine(job.host.budget, () => job.host.currentSettings()[outputSetting])
+  }
 
   /** Why its user may not read this MQTT filter now. */
   refusalOfFilter({ filter, text }: { readonly filter: string; readonly text: string }): string | undefined {
@@ -80,7 +81,7 @@ export class RunningRule {
   }
 
   isCongested(): boolean {
-    return this.room.isCongested
+    return this.outputs.isCongested
   }
 
   /** undefined: there is nothing more to do. */
@@ -120,17 +121,17 @@ export class RunningRule {
 
   private async withRoom<A>(bytes: number, origin: Origin, cause: string, work: () => Promise<A>): Promise<A> {
     const mustQueue = origin.waitsForRoom === true && this.waitingCount > 0
-    if (mustQueue || !this.room.tryTake(bytes)) {
+    if (mustQueue || !this.outputs.tryTake(bytes)) {
       if (origin.waitsForRoom !== true) throw new Outage(`${cause}: see ${outputSetting}`)
       this.waitingCount++
-      const isAdmitted = await this.room.takeLater(bytes, () => this.job.isStopped || origin.isAbandoned())
+      const isAdmitted = await this.outputs.takeLater(bytes, () => this.job.isStopped || origin.isAbandoned())
       this.waitingCount--
       if (!isAdmitted) throw new Outage("the rule has stopped")
     }
     try {
       return await work()
     } finally {
-      this.room.giveBack(bytes)
+      this.outputs.release(bytes)
     }
   }
 

@@ -20,6 +20,7 @@ import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { Actor } from "@effectmq/security/login/Actor"
 import { mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/login/Rights"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { type Chain, newChain } from "../core/Chain.js"
 import type { SourceLayout } from "../definitions/core/copyMarks.js"
@@ -31,6 +32,7 @@ import { type Letter, Outage } from "../Connector.js"
 import type { JobKind, Tallies } from "./Tallies.js"
 
 export interface JobHost {
+  readonly budget: Budget
   readonly metadata: MetadataService
   readonly nodeSettings: Settings
   readonly publisher: BrokerPublisherService

@@ -7,8 +7,8 @@
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
 import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
+import { threadShares } from "@effectmq/runtime/memory/threadShares"
 import * as Effect from "effect/Effect"
 import type { JqResult } from "../core/Frame.js"
 import type { JqCall } from "../core/functions/jq.js"
@@ -33,7 +33,7 @@ const stop = async (): Promise<void> => {
 const idleThread = new IdleThread(stop, graceMs)
 
 const start = async (): Promise<Worker> => {
-  const workerData = { memoryBytesMax: processMemory.isAmple ? memoryBytesMax : processMemory.capped(memoryBytesMax, 1 / 3) }
+  const workerData = { memoryBytesMax: Math.min(memoryBytesMax, threadShares.jq) }
   const resourceLimits = { maxOldGenerationSizeMb: 128 }
   const worker = new Worker(script, { execArgv: [], env: {}, stderr: true, resourceLimits, workerData })
   worker.on("error", () => undefined).stderr.resume()

@@ -56,6 +56,12 @@ export class Allowance {
     this.wake()
   }
 
+  /** Takes the bytes, or releases them if the figure is negative. */
+  change(bytes: number): void {
+    if (bytes > 0) this.take(bytes)
+    else if (bytes < 0) this.release(-bytes)
+  }
+
   /** Calls back once, when bytes have been released or the limit may have risen. The waiter must check again. A function waits only once. */
   whenFree(waiter: () => void): void {
     if (this.whole === undefined) (this.waiters ??= new Set()).add(waiter)
@@ -68,6 +74,11 @@ export class Allowance {
     if (waiters === undefined) return
     this.waiters = undefined
     for (const waiter of waiters) waiter()
+  }
+
+  /** The allowance of a holder that has a limit of its own, and that may hold as much as the whole, whatever other holders have. */
+  upTo(bytesMax: () => number = () => Number.POSITIVE_INFINITY): Allowance {
+    return new Allowance(() => this.capped(bytesMax()), this)
   }
 
   /**

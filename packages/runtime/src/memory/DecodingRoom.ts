@@ -1,8 +1,8 @@
 /**
- * The memory that the decoded values of one payload may take on a small node. One byte of a payload can become an object of a hundred.
+ * The memory that the decoded values of one payload may take. One byte of a payload can become an object of a hundred.
  */
-import { processMemory } from "./ProcessMemory.js"
 import { noteAllocated } from "./allocations.js"
+import { threadShares } from "./threadShares.js"
 
 /** About what V8 needs. Every value has a slot in its array or object, and the other figures are in addition to that. A list grows in steps. */
 export const valueBytes = { slot: 16, string: 24, object: 64, buffer: 112, logical: 160, list: 176 } as const
@@ -10,6 +10,8 @@ export const valueBytes = { slot: 16, string: 24, object: 64, buffer: 112, logic
 /** Shorter JSON is not worth a look at each character. */
 const scannedLengthMin = 1024
 const usualBytesPerCharacter = 8
+/** No JSON takes more, so a text that would fit even then is not scanned either. */
+const bytesPerCharacterMax = 80
 
 /** A number whose spelling or digits a double does not keep. An exact parser makes an object of it. */
 const inexactNumber = /-?(?:[\d.]{16}|[\d.]+[eE]|\d+\.\d*0(?!\d)|0\.0{6})|-0(?!\.)/y
@@ -17,7 +19,6 @@ const inexactNumber = /-?(?:[\d.]{16}|[\d.]+[eE]|\d+\.\d*0(?!\d)|0\.0{6})|-0(?!\
 const isInNumber = (code: number): boolean => code >= 0x2d && code <= 0x39
 
 const jsonValueBytesOf = (text: string, isExact: boolean): number => {
-  if (text.length < scannedLengthMin) return usualBytesPerCharacter * text.length
   let bytes = 0
   for (let at = 0; at < text.length; at++) {
     let code = text.charCodeAt(at)
@@ -38,18 +39,14 @@ const jsonValueBytesOf = (text: string, isExact: boolean): number => {
 export class DecodingRoom {
   /** What all payloads of this thread have taken so far, so that a caller can tell what the values that it holds have cost. */
   static totalBytes = 0
-  private leftBytes = DecodingRoom.bytesMax
+  private leftBytes = threadShares.decoding
 
   /** `refuse` throws the caller's kind of error. */
   private constructor(private readonly refuse: (message: string) => never) {}
 
-  static get bytesMax(): number {
-    return processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.workingBytes / 8
-  }
-
-  /** Returns undefined on a node with ample memory, where nothing is counted. */
+  /** Returns undefined without a memory budget, where nothing is counted. */
   static open(refuse: (message: string) => never): DecodingRoom | undefined {
-    return processMemory.isAmple ? undefined : new DecodingRoom(refuse)
+    return threadShares.decoding === Number.POSITIVE_INFINITY ? undefined : new DecodingRoom(refuse)
   }
 
   take(bytes: number): void {
@@ -60,6 +57,7 @@ export class DecodingRoom {
 
   /** Call it before the text is parsed, because `JSON.parse` cannot be stopped. `isExact` is for the parsers of `ExactJson`. */
   takeJson(text: string, isExact = false): void {
-    this.take(jsonValueBytesOf(text, isExact))
+    const isScanned = text.length >= scannedLengthMin && bytesPerCharacterMax * text.length > this.leftBytes
+    this.take(isScanned ? jsonValueBytesOf(text, isExact) : usualBytesPerCharacter * text.length)
   }
 }

@@ -48,8 +48,10 @@ export const unmeasured: Measurement = {
   isHeapFull: false
 }
 
-const fractionOf = (share: Share, { isHeapFull, lacksFailoverRoom, stage }: Measurement): number | undefined => {
-  const isRefusing = stage === memoryStage.refusing || (share.isMovable === true && (isHeapFull || lacksFailoverRoom))
+const fractionOf = (share: Share, { isExhausted, isHeapFull, lacksFailoverRoom, stage }: Measurement): number | undefined => {
+  if (isExhausted && share.exhausted !== undefined) return share.exhausted
+  const isRefusing =
+    stage === memoryStage.refusing || isExhausted || (share.isMovable === true && (isHeapFull || lacksFailoverRoom))
   if (isRefusing && share.refusing !== undefined) return share.refusing
   if (stage >= memoryStage.slowing && share.slowing !== undefined) return share.slowing
   return stage >= memoryStage.reclaiming ? (share.short ?? share.usual) : share.usual

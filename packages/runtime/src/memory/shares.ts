@@ -14,6 +14,8 @@ export interface Share {
   readonly slowing?: number
   /** The fraction while new state is refused. */
   readonly refusing?: number
+  /** The fraction once refusing new state has not been enough. */
+  readonly exhausted?: number
   /** State in the heap that moves to another node. `refusing` also applies when the heap is full or a failover would not fit. */
   readonly isMovable?: true
   /** Work that cannot be stopped once it has begun may take this fraction of the spare memory, if that is more than its share. */
@@ -61,11 +63,16 @@ export const shares = {
   /** The state that would move to another node if this one failed. That node needs room for its own state too. */
   failover: { usual: 1 / 2 },
   consumerGroups: { usual: 1 / 2, refusing: 1 / 64, isMovable: true },
+  /** One of the few subscriptions that a client may always make. */
+  subscription: { exhausted: 0 },
+  /** The filters of one tenant in one shard group, which a restart must load into the heap. */
   filters: { usual: 1 / 3 },
   unreleasedPublishes: { usual: 1 / 8, refusing: 1 / 64, isMovable: true },
+  /** One CONNECT with a will. */
+  will: { refusing: 0 },
   transactions: { refusing: 1 / 64 },
   heldRecords: { refusing: 1 / 64 },
-  memoryEngine: { refusing: 0 },
+
   unsettledRecords: { usual: 1 / 4 },
   leases: { usual: 1 / 16, refusing: 1 / 64 },
 
@@ -114,6 +121,8 @@ export const shares = {
   metadataTail: { usual: 1 / 16 },
   objectCache: { usual: 1 / 4, short: 1 / 8 },
   objectReads: { usual: 1 / 8 },
+  objectWrites: { usual: 1 / 4 },
+  objectIndexes: { usual: 1 / 16 },
   objectMerge: { usual: 1 / 4 },
   objectSegment: { usual: 1 / 8 },
   rocksWrite: { usual: 1 / 64 },

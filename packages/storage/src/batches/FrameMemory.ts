@@ -6,8 +6,8 @@
  * back, the frame is left to the garbage collector.
  */
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { threadShares } from "@effectmq/runtime/memory/threadShares"
 import { lend } from "./LentBatch.js"
 import type { Shard } from "../Shard.js"
 
@@ -96,7 +96,7 @@ export const asLent = (batch: Buffer, shard?: Pick<Shard, "copiesBatches">): Buf
 
 const release = (frame: Frame): void => {
   const { length } = frame.memory
-  if (pool.bytes + length > processMemory.capped(freeBytesMax, processMemory.isShort ? 1 / 32 : 1 / 4)) return
+  if (pool.bytes + length > Math.min(freeBytesMax, threadShares.freeFrames)) return
   const free = freeBySize.get(length)
   if (free === undefined) freeBySize.set(length, [frame])
   else free.push(frame)

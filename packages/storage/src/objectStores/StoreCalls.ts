@@ -1,7 +1,8 @@
 /**
  * Calls of the object store as promises, for code that is no effects. All of them end when the engine does.
  */
-import type * as Context from "effect/Context"
+import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import * as Context from "effect/Context"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -22,6 +23,8 @@ const errorOf = (cause: Cause.Cause<unknown>): unknown => {
 export class StoreCalls {
   private readonly fibers = new Set<Fiber.Fiber<unknown, unknown>>()
   private readonly fork: <A, E>(effect: Effect.Effect<A, E>) => Fiber.Fiber<A, E>
+  /** The budget of the node that makes the calls. */
+  readonly budget: Budget
   isStopped = false
 
   constructor(
@@ -29,6 +32,7 @@ export class StoreCalls {
     services: Context.Context<never>
   ) {
     this.fork = Effect.runForkWith(services)
+    this.budget = Context.get(services, MemoryBudget)
   }
 
   /** Rejects with the error of the effect itself. */

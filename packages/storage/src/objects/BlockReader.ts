@@ -3,8 +3,11 @@
  * ranged read. Who asks for a block that is on its way gets the same one.
  *
  * Small runs in log objects and shared objects are cut out of aligned pages, which the readers of all shards share.
+ *
+ * The cache and the requests that are under way each keep to a share of the memory budget. A request waits for its share.
  */
 import { Cache } from "@effectmq/runtime/caches/Cache"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import {
   batchBaseOffset,
@@ -13,6 +16,8 @@ import {
   batchSizeBytes,
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
+import { perBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { StorageError } from "../StorageError.js"
 import { definiteError } from "../WriteOutcome.js"
 import { BatchTail } from "../shards/BatchTail.js"
@@ -57,11 +62,22 @@ export const batchesOf = (name: string, bytes: Buffer, range: Range): BatchTail 
 
 const runName = (id: ShardId, run: Run): string => `${objectKey(id, run.object)}@${run.start}`
 
+/** A response is in memory as the pieces that the socket gave, and once more joined. */
+const copiesOfResponse = 2
+
+/** The requests of all readers of a node, in the order of their arrival. The last one to begin may exceed the share. */
+const requestsOf = perBudget(
+  ({ of }) => new FairQueue({ runningMax: () => (of.objectReads.isFull ? 0 : Number.POSITIVE_INFINITY) })
+)
+
 export class BlockReader {
   /** Blocks are named `<key>@<position>`, and pages `<key>#<number>`. */
   private readonly blocks: Cache<string, BatchTail | Page>
   private readonly loadingPages = new Map<string, Promise<Page>>()
-  private readonly indexes = new Cache<string, ReadonlyArray<Block>>({ bytesMax: 16 * 1024 * 1024, idleMs })
+  private readonly indexes = new Cache<string, ReadonlyArray<Block>>({
+    bytesMax: () => this.calls.budget.of.objectIndexes.capped(16 * 1024 * 1024),
+    idleMs
+  })
   private readonly loadingIndexes = new Map<string, Promise<ReadonlyArray<Block>>>()
   private readonly loading = new Map<string, Promise<BatchTail>>()
 
@@ -70,7 +86,34 @@ export class BlockReader {
     bytesMax: () => number,
     private readonly disk: DiskCache | undefined
   ) {
-    this.blocks = new Cache({ bytesMax, idleMs })
+    this.blocks = new Cache({ bytesMax: () => calls.budget.of.objectCache.capped(bytesMax()), idleMs })
+  }
+
+  /** How much one of so many readers may request before it needs it. More would wait, or leave the cache before it is read. */
+  aheadBytesOf(readerCount: number): number {
+    const { objectCache, objectReads } = this.calls.budget.of
+    return Math.min(objectReads.freeBytes / copiesOfResponse, objectCache.bytesMax / 2 / readerCount)
+  }
+
+  /** `load` allocates so many bytes. It must not wait for another load. */
+  private async inTurn<A>(sizeBytes: number, load: () => Promise<A>): Promise<A> {
+    const { budget } = this.calls
+    const [bytes, { objectReads }] = [copiesOfResponse * sizeBytes, budget.of]
+    const turn = Promise.withResolvers<void>()
+    let isWaiting = true
+    const leave = requestsOf(budget).enter({ tenant: "" }, () => {
+      objectReads.take(bytes)
+      isWaiting = false
+      turn.resolve()
+    })
+    try {
+      if (isWaiting) await turn.promise
+      return await load()
+    } finally {
+      objectReads.release(bytes)
+      noteAllocated(bytes)
+      leave()
+    }
   }
 
   /** The blocks of a run: one in an object of a log. */
@@ -168,12 +211,16 @@ export class BlockReader {
       this.blocks.set(name, page, bytes.length)
       return page
     }
-    const loading = load().finally(() => this.loadingPages.delete(name))
+    const loading = this.inTurn(pageBytes, load).finally(() => this.loadingPages.delete(name))
     this.loadingPages.set(name, loading)
     return loading
   }
 
-  private async load(key: string, name: string, range: Range, use: "kept" | "passing"): Promise<BatchTail> {
+  private load(key: string, name: string, range: Range, use: "kept" | "passing"): Promise<BatchTail> {
+    return this.inTurn(range.end - range.start, () => this.loadNow(key, name, range, use))
+  }
+
+  private async loadNow(key: string, name: string, range: Range, use: "kept" | "passing"): Promise<BatchTail> {
     const onDisk = await this.disk?.get(name)
     if (onDisk !== undefined) {
       try {

@@ -29,8 +29,12 @@ export class ShardReader {
 
   constructor(
     private readonly blocks: BlockReader,
-    private readonly readAheadBytes: () => number
+    private readonly readAheadBytesMax: () => number
   ) {}
+
+  private readAheadBytes(): number {
+    return Math.min(this.readAheadBytesMax(), this.blocks.aheadBytesOf(Math.max(1, this.expected.size)))
+  }
 
   /** Batches from an offset on that is not past `limitOffset`, the end of the runs. */
   async read(shard: StoredRuns, fromOffset: number, limitOffset: number, options: ReadOptions): Promise<ReadResult> {
@@ -97,11 +101,8 @@ export class ShardReader {
   /** Asks for runs of logs from `first` on, until they hold `bytesMax`. Returns the index of the first run that it did not ask for. */
   private requestRuns(id: ShardId, runs: ReadonlyArray<Run>, first: number, bytesMax: number): number {
     let index = first
-    for (
-      let bytes = 0, fetchedBytes = 0;
-      index < runs.length && bytes < bytesMax && fetchedBytes < this.readAheadBytes();
-      index++
-    ) {
+    const aheadBytes = this.readAheadBytes()
+    for (let bytes = 0, fetchedBytes = 0; index < runs.length && bytes < bytesMax && fetchedBytes < aheadBytes; index++) {
       const run = runs[index]
       if (!isOfLog(run.object)) break
       bytes += runBytes(run)
@@ -120,8 +121,9 @@ export class ShardReader {
       const known = this.blocks.blocksOf(id, run)
       for (const block of known instanceof Promise ? await known : known) {
         if (block.endOffset <= fromOffset) continue
-        if (restBytes <= 0) return
-        restBytes -= Math.max(block.end - block.start, isOfLog(run.object) ? pageBytes : 0)
+        const sizeBytes = Math.max(block.end - block.start, isOfLog(run.object) ? pageBytes : 0)
+        if (restBytes <= 0 || sizeBytes > this.blocks.aheadBytesOf(Math.max(1, this.expected.size))) return
+        restBytes -= sizeBytes
         const loading = this.blocks.read(id, run.object, block)
         // Whoever needs the block meets the error himself.
         if (loading instanceof Promise) loading.catch(() => {})

@@ -23,12 +23,14 @@ import { SlowDisk } from "../disk/SlowDisk.js"
 import type { VirtualProcess } from "../world/VirtualProcess.js"
 import type { VirtualWorld } from "../world/VirtualWorld.js"
 import type { SimulatedBucket } from "./SimulatedBucket.js"
+import type { SimulatedMemory } from "./SimulatedMemory.js"
 import { watchMoments } from "./watchMoments.js"
 
 export interface NodeSurroundings {
   readonly world: VirtualWorld
   readonly links: SimulatedNodes
   readonly bucket?: SimulatedBucket | undefined
+  readonly memory?: SimulatedMemory | undefined
   readonly composition: Composition
   readonly founders: ReadonlyArray<Member>
   readonly scenario: Pick<Scenario, "faults">
@@ -116,7 +118,9 @@ export class ClusterNode {
     if (process.alive) return
     const node = Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), roles, founders }))
     // A killed node never unsubscribes, so the watch of the real heap would keep the whole run in memory.
-    const starting = process.start(Layer.provide(node, Layer.succeed(HeapWatch.HeapWatch, HeapWatch.make())))
+    const starting = process.start(
+      Layer.provide(node, [Layer.succeed(HeapWatch.HeapWatch, HeapWatch.make()), around.memory?.layerFor(nodeId) ?? Layer.empty])
+    )
     const { incarnation } = process
     void starting.then(async (started) => {
       if (process.incarnation !== incarnation) return

@@ -11,6 +11,7 @@ import { ClientSocket, Disconnected, type FrameSize } from "../network/ClientSoc
 import { ClusterNode, memberOf, type NodeSurroundings } from "./ClusterNode.js"
 import { Ledger } from "./Ledger.js"
 import { SimulatedBucket } from "./SimulatedBucket.js"
+import { SimulatedMemory } from "./SimulatedMemory.js"
 
 export interface Workload {
   /** What was acknowledged and has not arrived yet. */
@@ -50,6 +51,7 @@ export class Run implements NodeSurroundings {
   readonly network: SimulatedNetwork
   readonly links: SimulatedNodes
   readonly bucket: SimulatedBucket | undefined
+  readonly memory: SimulatedMemory | undefined
   readonly founders
   readonly nodes: Array<ClusterNode>
   readonly clients: Array<Client> = []
@@ -66,7 +68,8 @@ export class Run implements NodeSurroundings {
     readonly composition: Composition,
     readonly scenario: Scenario,
     readonly protocols: ReadonlyArray<string>,
-    private readonly clientRacks: ReadonlyArray<string> = []
+    private readonly clientRacks: ReadonlyArray<string> = [],
+    workingBytes?: number
   ) {
     const { nodes, seed } = scenario
     this.world = new VirtualWorld({ seed })
@@ -75,6 +78,7 @@ export class Run implements NodeSurroundings {
     this.links = new SimulatedNodes(this.world, this.network)
     this.bucket = protocols.includes("s3") ? new SimulatedBucket(this.world) : undefined
     this.bucket?.mergeListeners.add(({ nodeId }) => void this.onMoment("merging", [nodeId, nodeId]))
+    this.memory = workingBytes === undefined ? undefined : new SimulatedMemory(workingBytes, new SeededRandom(seed, 34), this)
     this.ledger = new Ledger(this.world, (text) => this.violation(text))
     this.founders = nodes.flatMap((roles, at) => (roles.includes("meta") ? [memberOf(at + 1)] : []))
     this.nodes = nodes.map((roles, at) => new ClusterNode(at + 1, roles, this))

@@ -10,6 +10,7 @@ import { streamed } from "@effectmq/network/nodes/NodeStream"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/nodes/NodeTransport"
 import { brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { groupIdOf, groupPeersOf, type Peer } from "../BrokerNodes.js"
@@ -86,6 +87,7 @@ export const make = (
     const warn: PeerGroupsParts["warn"] = (message, fields) =>
       void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
     const peers = new PeerGroups({
+      budget: yield* MemoryBudget,
       groupId,
       start: Math.floor(random() * 2 ** 52).toString(36),
       router,

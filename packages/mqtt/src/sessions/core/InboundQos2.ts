@@ -56,9 +56,6 @@ const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
 const usesPerMs = 1000
 
-/** About the memory of an identifier that waits for its PUBREL. */
-export const inboundUseBytes = 150
-
 export class InboundQos2 {
   /** How often a publish has failed that the client will send again. */
   retryCount = 0

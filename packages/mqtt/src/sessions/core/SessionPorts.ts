@@ -6,6 +6,7 @@ import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Slices } from "@effectmq/messaging/scheduling/Slices"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Will } from "../../codec/Packets.js"
 import type { StoredWill } from "./SessionRecords.js"
 import { UnreleasedCount } from "./UnreleasedCount.js"
@@ -86,7 +87,11 @@ export class SessionCounters {
   /** The sums of `inflightCount` and `queuedCount` over all sessions. */
   readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
   /** The QoS 2 identifiers that clients have published under and not released. */
-  readonly unreleased = new UnreleasedCount()
+  readonly unreleased: UnreleasedCount
+
+  constructor({ of }: Budget = noBudget) {
+    this.unreleased = new UnreleasedCount(of.unreleasedPublishes)
+  }
 }
 
 export interface DeliveryTotals {

@@ -1,42 +1,51 @@
 /**
- * The proposals of a connector that wait for their commit. Their unstored files count against one limit for the process.
+ * The proposals of a connector that wait for their commit. Their unstored files count against one allowance of the node.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DataPart, PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { Outage } from "../../Connector.js"
 
-const processBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 8)
+const pendingBytesMax = 64 * 1024 * 1024
 /** A proposal has to fit into a frame between nodes. */
 const proposalBytesMax = 8 * 1024 * 1024
 
 /** The committers of a process hold at most this much for other shard groups. */
-const receivedBytesMax = (): number => processMemory.capped(128 * 1024 * 1024, 1 / 4)
-
-let processBytes = 0
-let receivedBytes = 0
+const receivedBytesMax = 128 * 1024 * 1024
 
 const unstoredBytesOf = (files: ReadonlyArray<DataPart> = []): number =>
   files.reduce((sum, { unstored }) => sum + (unstored?.bytes.length ?? 0), 0)
 
-/** Whether a new proposal may keep these files in memory. */
-export const hasRoomFor = (files: ReadonlyArray<DataPart>): boolean =>
-  unstoredBytesOf(files) <= Math.min(proposalBytesMax, processBytesMax() - processBytes)
-
 /** Counts the files of another group until the scope ends. After a refusal, their sender stores them itself. */
-export const holdReceived = (files: ReadonlyArray<DataPart>): Effect.Effect<void, Outage, Scope> => {
+export const holdReceived = (
+  { of: { icebergReceived } }: Budget,
+  files: ReadonlyArray<DataPart>
+): Effect.Effect<void, Outage, Scope> => {
   const bytes = unstoredBytesOf(files)
   const take = Effect.suspend(() => {
-    if (receivedBytes + bytes > receivedBytesMax()) return Effect.fail(new Outage("the committer has no room to join more files"))
-    receivedBytes += bytes
+    if (icebergReceived.bytes + bytes > icebergReceived.capped(receivedBytesMax))
+      return Effect.fail(new Outage("the committer has no room to join more files"))
+    icebergReceived.take(bytes)
     return Effect.void
   })
-  return Effect.acquireRelease(take, () => Effect.sync(() => (receivedBytes -= bytes)))
+  return Effect.acquireRelease(take, () => Effect.sync(() => icebergReceived.release(bytes)))
 }
 
 export class PendingProposals {
   private readonly proposalsByKey = new Map<string | symbol, PartsProposal>()
+
+  private readonly memory: Allowance
+
+  constructor({ of }: Budget) {
+    this.memory = of.icebergProposals
+  }
+
+  /** Whether a new proposal may keep these files in memory. */
+  hasRoomFor(files: ReadonlyArray<DataPart>): boolean {
+    return unstoredBytesOf(files) <= Math.min(proposalBytesMax, this.memory.capped(pendingBytesMax) - this.memory.bytes)
+  }
 
   get(key: string | symbol): PartsProposal | undefined {
     return this.proposalsByKey.get(key)
@@ -45,11 +54,11 @@ export class PendingProposals {
   set(key: string | symbol, proposal: PartsProposal): void {
     this.delete(key)
     this.proposalsByKey.set(key, proposal)
-    processBytes += unstoredBytesOf(proposal.files)
+    this.memory.take(unstoredBytesOf(proposal.files))
   }
 
   delete(key: string | symbol): void {
-    processBytes -= unstoredBytesOf(this.get(key)?.files)
+    this.memory.release(unstoredBytesOf(this.get(key)?.files))
     this.proposalsByKey.delete(key)
   }
 

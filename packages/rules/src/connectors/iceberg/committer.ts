@@ -88,7 +88,7 @@ export const joinCommitter = (job: Job, access: TableAccess, groupId: number): E
     const channel = icebergChannelOf(job.settings.run)
     const Commit = (proposal: PartsProposal) =>
       Effect.mapError(
-        Effect.scoped(Effect.andThen(holdReceived(proposal.files), local(proposal))),
+        Effect.scoped(Effect.andThen(holdReceived(job.host.budget, proposal.files), local(proposal))),
         ({ message, pauseMs }) => new CommitFailed({ message, pauseMs })
       )
     const handlers = yield* Layer.build(IcebergRpcs.toLayer({ Commit, CommitParts: Commit }))

@@ -34,7 +34,7 @@ import type { Job } from "../../jobs/Job.js"
 import { busyTable, conflictsMax } from "./commitProposals.js"
 import { batchBytesMax, encodeRowGroups } from "../encodeRowGroups.js"
 import { joinCommitter } from "./committer.js"
-import { hasRoomFor, PendingProposals } from "./PendingProposals.js"
+import { PendingProposals } from "./PendingProposals.js"
 import { type Catalog, openCatalog } from "./RestCatalog.js"
 import { addMixedSpec, storeParts } from "./storeParts.js"
 import { openWarehouse } from "./Warehouse.js"
@@ -102,7 +102,7 @@ export const iceberg = (
     const changing = inTurns(1)
     /** The positions that the table was last seen to have. */
     const seenByLog = new Map<string, number | undefined>()
-    const pending = new PendingProposals()
+    const pending = new PendingProposals(job.host.budget)
     yield* Effect.addFinalizer(() => Effect.sync(() => pending.clear()))
     let mixFromMs = 0
     const mayMix = () => performance.now() >= mixFromMs
@@ -198,7 +198,7 @@ export const iceberg = (
         for (const [period, some] of recordsByPeriod) {
           const isMixed = period === "mixed"
           const file = { ...(yield* encodeFile(batch, layout, isMixed ? null : period, some)), isMixed }
-          files.push(...(hasRoomFor([...files, file]) ? [file] : yield* storeParts(warehouse, [file])))
+          files.push(...(pending.hasRoomFor([...files, file]) ? [file] : yield* storeParts(warehouse, [file])))
         }
         return files
       })
@@ -261,7 +261,7 @@ export const iceberg = (
       sink: {
         recordsMax: Number.POSITIVE_INFINITY,
         get bytesMax() {
-          return batchBytesMax()
+          return batchBytesMax(job.host.budget)
         },
         // All partitions end their batches at the same time, so that they share a snapshot.
         get gatherMs() {

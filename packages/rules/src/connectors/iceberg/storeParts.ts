@@ -3,8 +3,8 @@
  */
 import { randomUUID } from "node:crypto"
 import { joinIceberg } from "@effectmq/export/FileEncoder"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DataPart } from "@effectmq/schemas/rpc/IcebergRpcs"
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { scatteredPeriods } from "./core/scatteredPeriods.js"
 import { mixedSpecOf, type Table } from "./core/Table.js"
@@ -14,7 +14,7 @@ import type { Warehouse } from "./Warehouse.js"
 
 type Unstored = DataPart & { readonly unstored: NonNullable<DataPart["unstored"]> }
 
-const joinedBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 16)
+const joinedBytesMax = 64 * 1024 * 1024
 const joinedPartsMax = 1024
 
 const isUnstored = (part: DataPart): part is Unstored => part.unstored !== undefined
@@ -52,26 +52,31 @@ export const storeParts = (
   warehouse: Warehouse,
   parts: ReadonlyArray<DataPart>,
   table?: Table
-): Effect.Effect<ReadonlyArray<DataPart>, Outage> => {
-  const scattered = table && mixedSpecOf(table) && scatteredIn(parts)
-  const files: Array<{ readonly parts: Array<Unstored>; sizeBytes: number }> = []
-  const lastByKind = new Map<string, (typeof files)[number]>()
-  for (const given of parts.filter(isUnstored)) {
-    const part = scattered?.has(given.period)
-      ? { ...given, path: given.path.replace(/[^/]*\/$/, "other/"), period: null, isMixed: true }
-      : given
-    const kind = `${part.unstored.layout} ${part.isMixed === true ? "mixed" : part.period}`
-    let file = lastByKind.get(kind)
-    if (file === undefined || file.sizeBytes + part.sizeBytes > joinedBytesMax() || file.parts.length >= joinedPartsMax) {
-      file = { parts: [], sizeBytes: 0 }
-      files.push(file)
-      lastByKind.set(kind, file)
+): Effect.Effect<ReadonlyArray<DataPart>, Outage> =>
+  Effect.flatMap(MemoryBudget, ({ of }) => {
+    const scattered = table && mixedSpecOf(table) && scatteredIn(parts)
+    const files: Array<{ readonly parts: Array<Unstored>; sizeBytes: number }> = []
+    const lastByKind = new Map<string, (typeof files)[number]>()
+    for (const given of parts.filter(isUnstored)) {
+      const part = scattered?.has(given.period)
+        ? { ...given, path: given.path.replace(/[^/]*\/$/, "other/"), period: null, isMixed: true }
+        : given
+      const kind = `${part.unstored.layout} ${part.isMixed === true ? "mixed" : part.period}`
+      let file = lastByKind.get(kind)
+      if (
+        file === undefined ||
+        file.sizeBytes + part.sizeBytes > of.icebergFile.capped(joinedBytesMax) ||
+        file.parts.length >= joinedPartsMax
+      ) {
+        file = { parts: [], sizeBytes: 0 }
+        files.push(file)
+        lastByKind.set(kind, file)
+      }
+      file.parts.push(part)
+      file.sizeBytes += part.sizeBytes
     }
-    file.parts.push(part)
-    file.sizeBytes += part.sizeBytes
-  }
-  return Effect.map(
-    Effect.forEach(files, (file) => storeAsOne(warehouse, file.parts), { concurrency: 2 }),
-    (stored) => [...parts.filter((part) => !isUnstored(part)), ...stored]
-  )
-}
+    return Effect.map(
+      Effect.forEach(files, (file) => storeAsOne(warehouse, file.parts), { concurrency: 2 }),
+      (stored) => [...parts.filter((part) => !isUnstored(part)), ...stored]
+    )
+  })

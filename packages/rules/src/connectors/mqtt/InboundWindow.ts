@@ -4,10 +4,10 @@
  * The window begins with one message and grows by one with each that is stored. After a failure, the other broker sends the unacknowledged
  * messages again on a new connection. So a message that keeps failing comes first and alone, and those behind it are not stored repeatedly.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 
 export const windowMessagesMax = 1000
-const windowBytesMax = (): number => processMemory.capped(16 * 1024 * 1024, 1 / 32)
+const windowBytesMax = 16 * 1024 * 1024
 
 export class InboundWindow {
   private messagesMax = 1
@@ -16,7 +16,10 @@ export class InboundWindow {
   private acknowledged: Promise<unknown> = Promise.resolve()
   private resume: (() => void) | undefined
 
-  constructor(private readonly failed: (error: unknown) => void) {}
+  constructor(
+    private readonly failed: (error: unknown) => void,
+    private readonly memory: Allowance
+  ) {}
 
   /** Calls `readNext` when there is room for another message. Nothing is acknowledged after a message that was not stored. */
   add(sizeBytes: number, stored: Promise<void>, acknowledge: () => void, readNext: () => void): void {
@@ -39,7 +42,7 @@ export class InboundWindow {
 
   private resumeIfRoom(): void {
     const { resume } = this
-    if (resume === undefined || this.messages >= this.messagesMax || this.bytes >= windowBytesMax()) return
+    if (resume === undefined || this.messages >= this.messagesMax || this.bytes >= this.memory.capped(windowBytesMax)) return
     this.resume = undefined
     resume()
   }

@@ -14,6 +14,7 @@ import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { agreedNowMs, postponedMs } from "@effectmq/runtime/clock/NodeClock"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import * as Effect from "effect/Effect"
 import { connect, type IClientPublishOptions, type IConnackPacket, type IPublishPacket, type MqttClient, type Packet } from "mqtt"
 import {
@@ -103,9 +104,10 @@ const acknowledgedLater = new Error("the bridge acknowledges the message once it
 const receiveInWindow = (
   client: MqttClient,
   receive: (packet: IPublishPacket) => Promise<void>,
-  broken: (error: unknown) => void
+  broken: (error: unknown) => void,
+  memory: Allowance
 ): void => {
-  const window = new InboundWindow(broken)
+  const window = new InboundWindow(broken, memory)
   client.handleMessage = (packet, done) => {
     const { messageId = 0, payload, qos } = packet
     // The bridge subscribes with QoS 1, so only a faulty broker sends QoS 2.
@@ -157,7 +159,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       })
       // The limit is not sent as Maximum Packet Size, because the other broker would then discard larger messages [MQTT-3.1.2-25].
       limitPackets(client.stream, mqttLength, packetBytesMax, broken)
-      receiveInWindow(client, receive, broken)
+      receiveInWindow(client, receive, broken, job.host.budget.of.bridgeWindow)
       client.on("error", broken).on("close", () => broken("the other broker closed the connection"))
       // It subscribes before it sends: else its own retained messages would come back with the subscription.
       const ready = new Promise<IConnackPacket>((resolve) => client.once("connect", resolve)).then(

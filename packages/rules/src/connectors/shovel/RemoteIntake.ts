@@ -6,7 +6,8 @@
  * When smaller messages use up that prefetch, further consumers restore it, because the prefetch of a consumer cannot be changed.
  */
 import type { Duplex } from "node:stream"
-import { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
+import { mayPrefetch } from "@effectmq/runtime/memory/mayPrefetch"
+import { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { Outage } from "../../Connector.js"
 import type { AmqpConnection } from "./dialAmqp.js"
 
@@ -22,38 +23,51 @@ export class RemoteIntake {
   /** The prefetch with which the next connection begins. */
   private fittingPrefetch: number
 
-  constructor(readonly wishedPrefetch: number) {
+  constructor(
+    readonly wishedPrefetch: number,
+    private readonly memory: Allowance
+  ) {
     this.fittingPrefetch = wishedPrefetch
   }
 
-  /** Consumes on a new connection. `addConsumer` must count its messages in the room. */
+  /** Consumes on a new connection. `addConsumer` must report each message to `hold`, and call the result once it is settled. */
   consume(
     { broken, model }: AmqpConnection,
-    addConsumer: (prefetch: number, room: PrefetchRoom) => Promise<unknown>
+    addConsumer: (prefetch: number, hold: (bytes: number) => () => void) => Promise<unknown>
   ): Promise<unknown> {
     let prefetch = this.fittingPrefetch
     const reader = model.connection as unknown as FrameReader
-    const room = new PrefetchRoom(() => reader.stream.emit("readable"))
+    const taken = new Allowance(() => this.memory.bytesMax)
+    const resume = () => void reader.stream.emit("readable")
+    let messageCount = 0
+    const hold = (bytes: number) => {
+      messageCount++
+      taken.take(bytes)
+      return () => {
+        messageCount--
+        taken.release(bytes)
+      }
+    }
     const receive = reader.recvFrame.bind(reader)
     let timer: NodeJS.Timeout | undefined
     const giveUp = () => broken(new Outage("the destination is slow, so this node takes fewer messages: see node.memoryBytes"))
     reader.recvFrame = () => {
       // Once the prefetch is used up, only heartbeats can follow.
-      if (room.messages < prefetch && !room.hasRoom()) {
-        this.fittingPrefetch = room.messages
+      if (messageCount < prefetch && !mayPrefetch(taken, messageCount, resume)) {
+        this.fittingPrefetch = messageCount
         timer ??= setTimeout(giveUp, pauseMsMax).unref()
         return false
       }
       clearTimeout(timer)
       timer = undefined
-      if (room.messages >= prefetch && prefetch < this.wishedPrefetch && room.isMostlyFree) {
+      if (messageCount >= prefetch && prefetch < this.wishedPrefetch && taken.bytes <= taken.bytesMax / 4) {
         const added = Math.min(prefetch, this.wishedPrefetch - prefetch)
         prefetch += added
-        addConsumer(added, room).catch(broken)
+        addConsumer(added, hold).catch(broken)
       }
       this.fittingPrefetch = prefetch
       return receive()
     }
-    return addConsumer(prefetch, room)
+    return addConsumer(prefetch, hold)
   }
 }

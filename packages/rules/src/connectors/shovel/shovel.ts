@@ -6,7 +6,7 @@
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Latch from "effect/Latch"
 import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
-import type { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
+
 import type { OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { ConsumeMessage } from "amqplib"
@@ -81,7 +81,7 @@ const fromRemote = (
       const channel = (await connection.model.createChannel()).on("error", connection.broken)
       if (bound !== undefined) await channel.bindQueue(queue, bound, key)
       return new Promise((_, reject) => {
-        const receive = (message: ConsumeMessage | null, room: PrefetchRoom) => {
+        const receive = (message: ConsumeMessage | null, hold: (bytes: number) => () => void) => {
           if (message === null) return reject(new Outage(`the other broker ended the consumer of ${queue}`))
           const { exchange, routingKey } = message.fields
           const amqp = { ...message.properties }
@@ -90,17 +90,17 @@ const fromRemote = (
             (sum, { name, value }) => sum + name.length + value.length,
             content.payload.length
           )
-          room.take(sizeBytes)
+          const settle = hold(sizeBytes)
           take({ exchange, routingKey, content })
             .then(() => {
               channel.ack(message)
-              room.settle(sizeBytes)
+              settle()
             })
             .catch(reject)
         }
-        const addConsumer = async (prefetch: number, room: PrefetchRoom) => {
+        const addConsumer = async (prefetch: number, hold: (bytes: number) => () => void) => {
           await channel.prefetch(prefetch)
-          await channel.consume(queue, (message) => receive(message, room))
+          await channel.consume(queue, (message) => receive(message, hold))
         }
         intake.consume(connection, addConsumer).then(connected, reject)
       })
@@ -166,7 +166,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
   Effect.gen(function* () {
     const { attemptsMax, filter, from, prefetch = 200, to, topic } = options
     const send = to.url === undefined ? toLocal(job, to) : yield* toRemote(to.url, to, attemptsMax !== undefined)
-    const intake = new RemoteIntake(prefetch)
+    const intake = new RemoteIntake(prefetch, job.host.budget.of.prefetch)
     const isKeyed = (filter ?? topic) === undefined
     const connector: Connector = {
       sink: {

@@ -97,9 +97,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.reserve = files.options.reserve
     this.segmentsDirectory = join(options.directory, "segments")
     this.handles = new FileHandles(disk, options.openFilesMax)
-    this.tables = new SegmentTables(disk, this.handles, this.segmentsDirectory, options.tablesMax)
+    this.tables = new SegmentTables(disk, this.handles, this.segmentsDirectory, options.tablesMax, hooks.budget)
     this.reader = new SegmentReader(this.tables)
-    this.readAhead = new ReadAhead(this.reader)
+    this.readAhead = new ReadAhead(this.reader, hooks.budget)
     this.large = new LargeBatches(disk, this.handles, this.segmentsDirectory)
     const newWriter = () =>
       new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large, (all) => this.#storeJournals(all))

@@ -1,10 +1,12 @@
 /**
  * What the file engine lets its composer choose, with the defaults, and how the bounds relate.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { join } from "node:path"
 
 export interface FileLogHooks {
+  readonly budget?: Budget
   readonly now: () => number
   /** A sync of the log took this long and made so many bytes durable. */
   readonly synced: (seconds: number, bytes: number) => void

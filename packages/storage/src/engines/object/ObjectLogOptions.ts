@@ -2,6 +2,7 @@
  * What the object engine lets its composer choose, with the defaults.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type * as Effect from "effect/Effect"
 import type { StorageError } from "../../StorageError.js"
 import type { GroupOptions } from "./GroupWriter.js"
@@ -67,6 +68,20 @@ export const objectLogDefaults: ObjectLogOptions = {
   checkpointObjects: 64,
   reopenMs: 1000
 }
+
+/** Batches that wait for the store, a step of a merge and a new segment are held in memory, so they keep to their shares of the budget. */
+export const withinBudget = (options: ObjectLogOptions, { of }: Budget): ObjectLogOptions => ({
+  ...options,
+  get mergeBytes() {
+    return of.objectMerge.capped(options.mergeBytes)
+  },
+  get segmentBytes() {
+    return of.objectSegment.capped(options.segmentBytes)
+  },
+  get gatheredBytesMax() {
+    return Math.min(options.gatheredBytesMax, Math.max(of.objectWrites.bytesMax, 2 * options.batchBytesMax))
+  }
+})
 
 export const resolveObjectLogOptions = (
   given: {

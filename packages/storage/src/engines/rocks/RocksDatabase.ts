@@ -4,9 +4,9 @@
  * Its writes hold up the thread that calls them until the disk has answered, and while RocksDB slows writers down. So a thread of its own
  * does them; this one opens the database and reads.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { createRequire } from "node:module"
 import { Worker } from "node:worker_threads"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { definiteError } from "../../WriteOutcome.js"
 
 const rocksPackage = "@nxtedition/rocksdb"
@@ -136,6 +136,7 @@ export class RocksWriter {
 }
 
 export interface RocksDatabaseOptions {
+  readonly budget?: Budget
   readonly directory: string
   /** Memory for blocks that were read. */
   readonly cacheBytes: number
@@ -168,9 +169,9 @@ export const isDamageText = (text: string): boolean =>
   /corrupt|no such file.*(\.sst|\.blob|MANIFEST)|existing log file/i.test(text)
 
 /** By default, RocksDB keeps two tables of 64 MiB in memory. The binding accepts another size only together with a style of compaction. */
-const memtableOptions = () => {
+const memtableOptions = ({ of }: Budget = noBudget) => {
   const usualBytes = 128 * 1024 * 1024
-  const memtableMemoryBudget = processMemory.capped(usualBytes, 1 / 8)
+  const memtableMemoryBudget = of.rocksTables.capped(usualBytes)
   return memtableMemoryBudget < usualBytes ? { compaction: "level", memtableMemoryBudget } : {}
 }
 
@@ -184,7 +185,7 @@ export const openRocks = async (
     keyEncoding: "buffer",
     valueEncoding: "buffer",
     cacheSize: options.cacheBytes,
-    ...memtableOptions(),
+    ...memtableOptions(options.budget),
     compression: false,
     walCompression: false
   })
@@ -201,7 +202,7 @@ export const openRocks = async (
     workerData: {
       path,
       handle: database.handle,
-      garbageBytesMax: processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.workingBytes / 32
+      garbageBytesMax: (options.budget ?? noBudget).of.rocksGarbage.bytesMax
     }
   })
   return { database, writer: new RocksWriter(worker) }

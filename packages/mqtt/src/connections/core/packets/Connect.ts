@@ -3,12 +3,12 @@
  */
 import { anyTransportKindOf } from "@effectmq/network/connections/Connection"
 import { requestsByConnection } from "@effectmq/network/listeners/Inlet"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Authenticated } from "../ConnectionContext.js"
 import { encodeAuth } from "../../../codec/Auth.js"
 import { encodeConnack } from "../../../codec/Connack.js"
 import { type ConnackFields, type ConnectPacket, packetSizeLimit, remainingLengthMax, type Will } from "../../../codec/Packets.js"
 import { ReasonCode } from "../../../codec/ReasonCode.js"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, LoginExchange, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
@@ -28,9 +28,9 @@ import { resumeParser } from "../../resumeParser.js"
 const smallConnectBytesMax = 4096
 
 /** A will is kept for as long as its connection lasts, so a large one is new state. */
-const judgeMemory = ({ will }: ConnectPacket, bytes: Buffer | undefined): Refusal | undefined => {
-  const isLarge = will !== undefined && (bytes?.length ?? 0) > smallConnectBytesMax
-  return isLarge && (processMemory.refusesState || processMemory.isExhausted) ? noMemoryForWill : undefined
+const judgeMemory = ({ will }: ConnectPacket, bytes: Buffer | undefined, { of }: Budget): Refusal | undefined => {
+  const bytesMax = Math.max(smallConnectBytesMax, of.will.bytesMax)
+  return will !== undefined && (bytes?.length ?? 0) > bytesMax ? noMemoryForWill : undefined
 }
 
 export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket): void => {
@@ -47,7 +47,9 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   machine.connect = packet
   machine.loginTenant =
     machine.relayed?.principal.tenant ?? context.login.tenantOf({ tenant: options.tenant, username: packet.username })
-  const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : judgeMemory(packet, parser.connectBytes))
+  const refusal =
+    judge(packet, options) ??
+    (context.shuttingDown ? shuttingDown : judgeMemory(packet, parser.connectBytes, machine.budget.node))
   if (refusal !== undefined) {
     refuseLogin(machine, refusal)
     return

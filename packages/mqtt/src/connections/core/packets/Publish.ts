@@ -6,7 +6,6 @@
 import { reserveReached } from "@effectmq/storage/shards/withinReserve"
 import { isUtf8 } from "node:buffer"
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Message } from "@effectmq/messaging/messages/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
@@ -19,8 +18,6 @@ import { receivedFrame } from "../../../codec/PublishEncoder.js"
 import { ReasonCode } from "../../../codec/ReasonCode.js"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
-import { inboundUseBytes } from "../../../sessions/core/InboundQos2.js"
-import { UnreleasedCount } from "../../../sessions/core/UnreleasedCount.js"
 import type { Session } from "../../../sessions/core/Session.js"
 import { originOf } from "../../../sessions/core/Origins.js"
 import { reportCheck } from "../accessEvents.js"
@@ -205,11 +202,8 @@ const hasRoom = (machine: ConnectionMachine): boolean => {
  * A persistent session of MQTT 3 keeps its identifiers without a connection, so it must not take more. Reading less would not help, because
  * its PUBRELs come behind this PUBLISH. After a reconnect, the client sends those and the message again [MQTT-4.4.0-1].
  */
-const owesTooManyPubrels = ({ answers, options }: ConnectionMachine, { durable, inboundCount }: Session): boolean =>
-  durable &&
-  inboundCount - answers.owed >= options.receiveMaximum &&
-  (!processMemory.isAmple || processMemory.isShort || processMemory.isHeapFull) &&
-  inboundUseBytes * UnreleasedCount.inProcess >= processMemory.movableLimit(processMemory.workingBytes / 8)
+const owesTooManyPubrels = ({ answers, options }: ConnectionMachine, { context, durable, inboundCount }: Session): boolean =>
+  durable && inboundCount - answers.owed >= options.receiveMaximum && context.space.log.budget.of.unreleasedPublishes.isFull
 
 const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): string | undefined => {
   const topic = machine.resolveAlias(publish.topicAlias, publish.topic)

@@ -1,7 +1,6 @@
 /**
  * SUBSCRIBE and SUBACK [MQTT5 3.8, 3.9]: one answer per filter, in order; retained messages follow.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { encodeSuback } from "../../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../../codec/Packets.js"
 import { ReasonCode } from "../../../codec/ReasonCode.js"
@@ -65,9 +64,10 @@ const fewSubscriptionsMax = 16
 const shortFilterLengthMax = 1024
 
 const lacksMemory = ({ context, durable, subscriptionCount }: Session, filter: string): boolean => {
-  if (processMemory.isExhausted) return true
-  const fillsHeap = processMemory.isHeapFull || context.space.routes.filterBytes >= processMemory.heapStateBytesMax
-  if (!fillsHeap && !processMemory.refusesState && !(durable && processMemory.lacksFailoverRoom)) return false
+  const { space } = context
+  const { subscription, filters } = space.log.budget.of
+  if (subscription.isFull) return true
+  if (space.routes.filterBytes < filters.bytesMax && !space.refusesState(durable)) return false
   return subscriptionCount >= fewSubscriptionsMax || filter.length > shortFilterLengthMax
 }
 

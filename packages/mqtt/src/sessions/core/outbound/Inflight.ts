@@ -4,11 +4,11 @@
  * Invariant: `AllWaiting.bytes` is the sum over the tables of connected clients, and the live queues of all.
  */
 import type { Message } from "@effectmq/messaging/messages/Message"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
 import type { AllWaiting, DeliveryTotals, SessionOptions } from "../SessionPorts.js"
-import { canUnload, mustUnload, unloadedBytesMin, unloadedOf } from "./UnloadedMessage.js"
+import { canUnload, unloadedBytesMin, unloadedOf } from "./UnloadedMessage.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
 const crowdedBytes = 64 * 1024
@@ -26,7 +26,8 @@ export class Inflight extends PacketTable<Delivery> {
   constructor(
     private readonly all: AllWaiting,
     private isConnected: boolean,
-    private readonly totals: DeliveryTotals
+    private readonly totals: DeliveryTotals,
+    private readonly budget: Budget
   ) {
     super()
   }
@@ -35,14 +36,8 @@ export class Inflight extends PacketTable<Delivery> {
     if (this.bytes >= allowedBytes(options.inflightBytesMax, this.all, options)) return true
     if (this.bytes < unloadedBytesMin) return false
     // A persistent session keeps its small messages when its client has gone, so disconnecting the client would not free them.
-    return this.bytes < crowdedBytes
-      ? processMemory.isShort && this.isMemoryShareFull
-      : processMemory.isShort || (!processMemory.isAmple && this.isMemoryShareFull)
-  }
-
-  /** Whether the messages in flight to all clients take a quarter of the working memory. */
-  private get isMemoryShareFull(): boolean {
-    return 4 * (this.all.bytes + this.all.offlineBytes) >= processMemory.workingBytes
+    const { of } = this.budget
+    return this.all.bytes + this.all.offlineBytes >= (this.bytes < crowdedBytes ? of.smallInflight : of.inflight).bytesMax
   }
 
   /** The bytes that `unload` can free. */
@@ -50,9 +45,9 @@ export class Inflight extends PacketTable<Delivery> {
     return this.bytes < unloadedBytesMin ? 0 : this.values().reduce((sum, one) => sum + (canUnload(one) ? one.sizeBytes : 0), 0)
   }
 
-  /** Its client has gone. If memory is scarce, the large messages are left to the log. */
+  /** Its client has gone. Once the offline sessions fill their share of the memory, the large messages are left to the log. */
   unload(): void {
-    if (!mustUnload(this.all.offlineBytes)) return
+    if (this.all.offlineBytes < this.budget.of.offlineInflight.bytesMax) return
     for (const one of this.values()) if (canUnload(one)) this.replaceMessage(one, unloadedOf(one.message as Message))
   }
 

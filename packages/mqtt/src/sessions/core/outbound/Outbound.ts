@@ -214,7 +214,12 @@ export class Outbound implements SlicedWork {
       this.settle(delivery)
       return
     }
-    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context.counters.totals)
+    this.inflight ??= new Inflight(
+      this.context.waiting,
+      this.output !== undefined,
+      this.context.counters.totals,
+      this.context.space.log.budget
+    )
     this.inflight.allocate(delivery)
     delivery.sequence = ++this.sequence
     if (delivery.qos === 2) this.begin(delivery)
@@ -476,7 +481,7 @@ export class Outbound implements SlicedWork {
   /** Puts back what was in flight before a restart, in order. */
   restore(deliveries: ReadonlyArray<Delivery>): void {
     if (deliveries.length === 0) return
-    this.inflight = new Inflight(this.context.waiting, false, this.context.counters.totals)
+    this.inflight = new Inflight(this.context.waiting, false, this.context.counters.totals, this.context.space.log.budget)
     for (const delivery of deliveries) {
       delivery.sequence = ++this.sequence
       this.inflight.restore(delivery)

@@ -1,5 +1,5 @@
 /**
- * Replaces a large message that is in flight to an offline client, when memory is scarce. The log has the message, and it is read again when
+ * Replaces a large message that is in flight to an offline client, when such messages fill their share of the memory. The log has the message, and it is read again when
  * its turn comes after the client's return.
  *
  * Invariant: an `UnloadedMessage` has no payload, so it is never sent, stored, carried in a move or reported in an event.
@@ -8,8 +8,8 @@ import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Message } from "@effectmq/messaging/messages/Message"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import type { Time } from "@effectmq/runtime/clock/Time"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
+import type { Pace } from "@effectmq/runtime/memory/Pace"
 import type { Delivery } from "./Delivery.js"
 import type { Receiver } from "./Receiver.js"
 
@@ -43,10 +43,6 @@ export const unloadedOf = (message: Message): UnloadedMessage =>
 export const loadedMessageOf = ({ message }: Delivery): Message | undefined =>
   message instanceof UnloadedMessage ? undefined : message
 
-/** Whether sessions without a client, whose messages in flight take `offlineBytes`, must leave further ones to the log. */
-export const mustUnload = (offlineBytes: number): boolean =>
-  processMemory.isShort || (!processMemory.isAmple && offlineBytes >= processMemory.workingBytes / 8)
-
 /** A shared group may pass a delivery's message on to another member, so that message must stay. */
 export const canUnload = (delivery: Delivery): boolean => {
   const { group, source, state } = delivery
@@ -59,7 +55,10 @@ class Loads {
   private readonly waiting = new Fifo<(done: () => void) => void>()
   private isBusy = false
 
-  constructor(private readonly time: Time) {}
+  constructor(
+    private readonly time: Time,
+    private readonly intake: Pace
+  ) {}
 
   add(load: (done: () => void) => void): void {
     this.waiting.push(load)
@@ -68,8 +67,7 @@ class Loads {
 
   private readonly next = (): void => {
     this.isBusy = this.waiting.size > 0
-    if (this.isBusy)
-      inTurnWithRoom("mqtt.reload", () => processMemory.whenReadable(() => this.waiting.shift()?.(this.next)), this.time)
+    if (this.isBusy) inTurnWithRoom("mqtt.reload", () => this.intake.run(() => this.waiting.shift()?.(this.next)), this.time)
   }
 }
 
@@ -86,12 +84,12 @@ export const reload = (space: TenantSpace, delivery: Delivery, sender: Sender, s
   if (!(unloaded instanceof UnloadedMessage)) return false
   if (unloaded.isLoading) return true
   unloaded.isLoading = true
-  const loads = loadsBySpace.get(space) ?? new Loads(space.time)
+  const loads = loadsBySpace.get(space) ?? new Loads(space.time, space.log.budget.intake)
   loadsBySpace.set(space, loads)
   loads.add((done) =>
     space.log.fetch(source, offset, (message) => {
       unloaded.isLoading = false
-      processMemory.noteRead(message?.sizeBytes ?? 0)
+      space.log.budget.intake.take(message?.sizeBytes ?? 0)
       done()
       if (sender.output === undefined) return
       sender.restoreMessage(delivery, message)

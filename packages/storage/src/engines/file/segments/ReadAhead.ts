@@ -7,7 +7,8 @@
  * Invariant: the results that wait for their readers take at most `heldBytesMax`. A read returns at least one whole batch, so its size is only
  * an estimate until it ends. A result that then does not fit is dropped.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { ReadOptions, ReadResult } from "../../../Shard.js"
 import { ReadBuffers } from "./ReadBuffers.js"
 import { RecentReads, sizeOf } from "./RecentReads.js"
@@ -16,7 +17,7 @@ import type { SegmentReader } from "./SegmentReader.js"
 
 /** Who asks for less is not in a hurry. */
 const readBytesMin = 256 * 1024
-const heldBytesMax = (): number => (processMemory.isShort ? 0 : processMemory.capped(32 * 1024 * 1024, 1 / 16))
+const heldBytesMax = 32 * 1024 * 1024
 
 interface Ahead {
   /** Its share of the held bytes. */
@@ -35,12 +36,19 @@ const keyOf = (segment: Segment, offset: number, bytesMax: number): string => `$
 
 export class ReadAhead {
   readonly #aheadByKey = new Map<string, Ahead>()
-  readonly #recent = new RecentReads()
-  readonly #buffers = new ReadBuffers()
-  #heldBytes = 0
+  readonly #recent: RecentReads
+  readonly #buffers: ReadBuffers
+  readonly #held: Allowance
   #isClosed = false
 
-  constructor(readonly reader: SegmentReader) {}
+  constructor(
+    readonly reader: SegmentReader,
+    { of }: Budget = noBudget
+  ) {
+    this.#recent = new RecentReads(of.recentReads)
+    this.#buffers = new ReadBuffers(of.readBuffers)
+    this.#held = of.readAhead.upTo(() => heldBytesMax)
+  }
 
   /** Only a reader that `borrows` gets a result with `giveBack`. */
   async read(segment: Segment, offset: number, options: ReadOptions, borrows = false): Promise<ReadResult> {
@@ -75,7 +83,7 @@ export class ReadAhead {
 
   #begin(segment: Segment, offset: number, options: LargeRead, expectedBytes: number): void {
     const key = keyOf(segment, offset, options.bytesMax)
-    if (this.#heldBytes + expectedBytes > heldBytesMax() || this.#aheadByKey.has(key)) return
+    if (expectedBytes > this.#held.freeBytes || this.#aheadByKey.has(key)) return
     if (this.#recent.get(segment, key) !== undefined) return
     // The answer at hand is sent first.
     const result = new Promise((resolve) => setImmediate(resolve))
@@ -83,19 +91,19 @@ export class ReadAhead {
       .catch(() => undefined)
     const ahead = { sizeBytes: expectedBytes, result, isOld: false }
     this.#aheadByKey.set(key, ahead)
-    this.#heldBytes += expectedBytes
+    this.#held.take(expectedBytes)
     void result.then((read) => {
       if (this.#aheadByKey.get(key) !== ahead) return
-      this.#heldBytes += sizeOf(read) - ahead.sizeBytes
+      this.#held.change(sizeOf(read) - ahead.sizeBytes)
       ahead.sizeBytes = sizeOf(read)
-      if (this.#heldBytes > heldBytesMax()) this.#take(key)
+      if (this.#held.freeBytes < 0) this.#take(key)
     })
   }
 
   #take(key: string): Ahead | undefined {
     const ahead = this.#aheadByKey.get(key)
     this.#aheadByKey.delete(key)
-    this.#heldBytes -= ahead?.sizeBytes ?? 0
+    this.#held.release(ahead?.sizeBytes ?? 0)
     return ahead
   }
 

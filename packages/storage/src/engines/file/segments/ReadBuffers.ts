@@ -4,7 +4,8 @@
  *
  * Invariant: a buffer is either free or has one borrower. A buffer that is never given back is left to the garbage collector.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 
 /** Smaller reads get new memory. Sizes are rounded up to a multiple of this, so that similar reads share their buffers. */
 const stepBytes = 64 * 1024
@@ -15,6 +16,8 @@ export class ReadBuffers {
   readonly #free: Array<Buffer> = []
   #freeBytes = 0
   #wasUsed = false
+
+  constructor(private readonly memory: Allowance = noBudget.of.readBuffers) {}
 
   /** Returns uninitialized memory of at least this size, and at most about twice as much. */
   take(sizeBytes: number): Buffer {
@@ -28,7 +31,7 @@ export class ReadBuffers {
     if (buffer.length < stepBytes) return
     this.#free.push(buffer)
     this.#freeBytes += buffer.length
-    while (this.#freeBytes > processMemory.capped(freeBytesMax, 1 / 16)) this.#remove(0)
+    while (this.#freeBytes > this.memory.capped(freeBytesMax)) this.#remove(0)
   }
 
   /** Drops the free buffers if none was asked for since the last call. */

@@ -5,7 +5,8 @@
  *
  * Batches are kept only once a read of their segment has been repeated. For a single consumer they would be useless work for the collector.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { isEncryptedBatch } from "../../../encryption/Envelope.js"
 import type { ReadResult } from "../../../Shard.js"
 import type { Segment } from "./Segment.js"
@@ -29,6 +30,8 @@ export class RecentReads {
   readonly #sharedSegments = new WeakSet<Segment>()
   #keptBytes = 0
 
+  constructor(private readonly memory: Allowance = noBudget.of.recentReads) {}
+
   get(segment: Segment, key: string): ReadResult | undefined {
     const read = this.#readsByKey.get(key)
     return read?.segment === segment ? read.result : undefined
@@ -44,7 +47,7 @@ export class RecentReads {
     this.#readsByKey.set(key, { segment, result: kept, isOld: false })
     this.#keptBytes += sizeOf(kept)
     for (const oldest of this.#readsByKey.keys()) {
-      if (this.#keptBytes <= processMemory.capped(keptBytesMax, 1 / 16) && this.#readsByKey.size <= readsMax) break
+      if (this.#keptBytes <= this.memory.capped(keptBytesMax) && this.#readsByKey.size <= readsMax) break
       this.#forget(oldest)
     }
     return kept ?? result

@@ -4,7 +4,6 @@
  * Invariant: nothing is returned whose checksum and base offset were not checked. The checksum does not cover the base offset, so it is
  * compared with what the index says, or with the batch before.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import {
   batchBaseOffset,
@@ -20,7 +19,7 @@ import { readFully } from "../../../disk/Disk.js"
 import type { ReadOptions, ReadResult } from "../../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../../../shards/BatchTail.js"
 import { matchingBatches } from "./BatchKeys.js"
-import { withReadRoom } from "./readRoom.js"
+import { readTurnsOf } from "./ReadTurns.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, type ChunkDetails, decodeDetailsInSteps } from "./SegmentIndex.js"
 import { type Allocate, chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
@@ -31,7 +30,7 @@ const pieceBytesMax = 4 * 1024 * 1024
 const gapBytesMax = 32 * 1024
 /** Chunks whose details are kept: each may come to a few megabytes. */
 const detailsMax = 4
-const detailsBytesMax = (): number => processMemory.capped(128 * 1024 * 1024, 1 / 2)
+const detailsBytesMax = 128 * 1024 * 1024
 /** Decoding larger details takes milliseconds, so it waits for a turn with room. */
 const shortDetailsBytesMax = 64 * 1024
 
@@ -50,7 +49,10 @@ const readBytesAt = (chunk: Chunk, mark: number, bytesMax: number): number => {
 export class SegmentReader {
   readonly #cursor = new RecordCursor()
   /** Of the chunks that were read last: whoever reads on needs them again. */
-  readonly #detailsByChunk = new Cache<Chunk, ChunkDetails>({ bytesMax: detailsBytesMax, entriesMax: detailsMax })
+  readonly #detailsByChunk = new Cache<Chunk, ChunkDetails>({
+    bytesMax: () => this.tables.budget.of.chunkDetails.capped(detailsBytesMax),
+    entriesMax: detailsMax
+  })
   readonly #loadingByChunk = new Map<Chunk, Promise<ChunkDetails | undefined>>()
 
   constructor(readonly tables: SegmentTables) {}
@@ -97,7 +99,7 @@ export class SegmentReader {
 
   async #loadDetails(segment: Segment, chunk: Chunk, place: NonNullable<Chunk["details"]>): Promise<ChunkDetails | undefined> {
     const path = segment.indexPath(this.tables.directory)
-    const { bytes, count } = await withReadRoom(place.sizeBytes, async () => {
+    const { bytes, count } = await readTurnsOf(this.tables.budget).run(place.sizeBytes, async () => {
       const bytes = Buffer.allocUnsafe(place.sizeBytes)
       const reading = this.tables.handles.use(path, "read", (file) => readFully(this.tables.disk, file, bytes, place.position))
       return { bytes, count: await reading.catch(() => 0) }

@@ -11,10 +11,11 @@ import {
   batchSizeBytes,
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
+import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { DiskError, type DiskService, readFully } from "../../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
-import { withReadRoom } from "./readRoom.js"
+import { readTurnsOf } from "./ReadTurns.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder, decodeChunk } from "./SegmentIndex.js"
 import { corrupt } from "../../../disk/StorageFailure.js"
@@ -71,7 +72,8 @@ export class SegmentTables {
     readonly disk: DiskService,
     readonly handles: FileHandles,
     readonly directory: string,
-    readonly tablesMax: number
+    readonly tablesMax: number,
+    readonly budget: Budget = noBudget
   ) {
     this.#tableBySegment = new Cache({ bytesMax: tablesBytesMax, entriesMax: tablesMax })
   }
@@ -156,7 +158,7 @@ export class SegmentTables {
    * Reads `count` bytes of a segment's file. Rejects with `corrupt` where the file is shorter: what a segment says it has was synced.
    */
   readLog(segment: Segment, position: number, count: number, allocate: Allocate = Buffer.allocUnsafe): Promise<Buffer> {
-    return withReadRoom(count, () => this.#readInto(allocate(count), segment, position))
+    return readTurnsOf(this.budget).run(count, () => this.#readInto(allocate(count), segment, position))
   }
 
   async #readInto(bytes: Buffer, segment: Segment, position: number): Promise<Buffer> {

@@ -7,7 +7,6 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { type DiskFile, type DiskService, writeFully } from "../../../disk/Disk.js"
 import { baseOffsetOf } from "../wal/BatchReference.js"
@@ -147,7 +146,7 @@ export class SegmentWriter implements ProcessCache {
     }
     if (slab !== free) noteAllocated(bytes)
     await writeFully(this.disk, file, slab.subarray(0, bytes), position)
-    if (this.bytes + slab.length <= processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16)) this.#freeSlabs.push(slab)
+    if (this.bytes + slab.length <= this.tables.budget.of.writeSlabs.bytesMax) this.#freeSlabs.push(slab)
   }
 
   /** Makes what was written durable; `both` also the index. */

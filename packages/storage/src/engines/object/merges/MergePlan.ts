@@ -4,7 +4,6 @@
  * Log objects have level 0. Merging the objects of one level gives shared objects of the next, with fewer and longer runs. A shard leaves
  * the shared objects when it has enough bytes to be worth the two requests for a segment and a manifest, or when its batches are old.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { retains, type ShardOptions } from "../../../Shard.js"
 import { rollMsOf } from "../../../compaction/CompactionPolicy.js"
 import type { ObjectLogOptions } from "../ObjectLogOptions.js"
@@ -38,14 +37,11 @@ export interface Selection {
   readonly mayShare: boolean
 }
 
-/** A step of a merge and a new segment are held in memory, so both are smaller on a small node. */
-export const mergeBytesOf = (limits: ObjectLogOptions): number => processMemory.capped(limits.mergeBytes, 1 / 4)
-
 export const segmentBytesOf = (
   { cleanup, retentionBytes, segmentBytes: wanted }: ShardOptions,
   limits: ObjectLogOptions
 ): number => {
-  const segmentBytes = Math.min(wanted ?? Number.POSITIVE_INFINITY, processMemory.capped(limits.segmentBytes, 1 / 8))
+  const segmentBytes = Math.min(wanted ?? Number.POSITIVE_INFINITY, limits.segmentBytes)
   if (retentionBytes === undefined || !retains(cleanup)) return segmentBytes
   return Math.min(segmentBytes, Math.ceil(retentionBytes / retainedPart))
 }

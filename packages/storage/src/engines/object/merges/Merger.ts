@@ -12,7 +12,7 @@ import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { definiteError } from "../../../WriteOutcome.js"
 import { Backlog } from "./Backlog.js"
-import { isLevelDue, type MergeJob, mergeBytesOf, planShard, type Selection, stepsOf } from "./MergePlan.js"
+import { isLevelDue, type MergeJob, planShard, type Selection, stepsOf } from "./MergePlan.js"
 import { mergeStep } from "./mergeStep.js"
 import type { ObjectLog } from "../ObjectLog.js"
 import { levelMax, levelOf, sharedTimesOf } from "../../../objects/ObjectNames.js"
@@ -194,7 +194,7 @@ export class Merger {
   }
 
   private stepsFor(jobs: ReadonlyArray<Job>, level: number): Array<Step> {
-    return stepsOf(jobs, mergeBytesOf(this.log.options())).map((some) => ({ jobs: some, level: Math.min(level, levelMax) }))
+    return stepsOf(jobs, this.log.options().mergeBytes).map((some) => ({ jobs: some, level: Math.min(level, levelMax) }))
   }
 
   // --- the log
@@ -238,14 +238,14 @@ export class Merger {
     if (mergeable.load(unmergedBytesMax) >= urgentLoad) return true
     // Merging costs the store as much as appending, so it lets a burst of appends pass first.
     if (log.isBusy) return false
-    return mergeable.bytes >= mergeBytesOf(log.options()) || mergeable.objectCount >= mergeRunsMax
+    return mergeable.bytes >= log.options().mergeBytes || mergeable.objectCount >= mergeRunsMax
   }
 
   /** Merges the oldest log objects, if that is due. */
   private async mergeWindow(): Promise<boolean> {
     const { log } = this
     const { mergeAfterMs } = log.options()
-    const mergeBytes = mergeBytesOf(log.options())
+    const mergeBytes = log.options().mergeBytes
     const objects = [...this.survey()].sort(([one], [other]) => (one < other ? -1 : 1))
     // An object of an earlier log is due at once.
     const isOld = (object: string) => (log.ledger.useOf(object)?.createdAtMs ?? 0) <= log.nowMs() - mergeAfterMs

@@ -3,45 +3,52 @@
  *
  * A connector keeps its batch between two attempts, but not the copies. So stalled connectors pass their turn on with each timeout.
  */
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, perBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Latch from "effect/Latch"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { copiesOfRecords } from "./BatchRoom.js"
-import { SpareShare } from "./SpareShare.js"
+import { copiesOfRecords } from "./BatchTurn.js"
+import { hasRoomBeside } from "./hasRoomBeside.js"
 
 /** A connector that keeps up with a topic of small messages sends no more than this, and never waits behind a stalled one. */
 const smallRequestBytes = 16 * 1024
 
-/** The job of each waiting request, by the function that admits it. */
-const waiting = new Map<() => void, object>()
-const copies = new SpareShare()
-
-const admitWaiting = (): void => {
-  for (const [admit, job] of waiting) {
-    if (processMemory.backgroundBytes <= 0) break
-    if (!copies.hasRoomFor(job)) continue
-    waiting.delete(admit)
-    admit()
+const lineOf = perBudget(({ background, of: { batchCopies } }) => {
+  /** The job of each waiting request, by the function that admits it. */
+  const waiting = new Map<() => void, object>()
+  /** Only of the jobs that hold copies. */
+  const copiesByJob = new Map<object, Allowance>()
+  const admitWaiting = (): void => {
+    for (const [admit, job] of waiting) {
+      if (background.isFull) break
+      if (!hasRoomBeside(batchCopies, copiesByJob.values(), !copiesByJob.has(job))) continue
+      waiting.delete(admit)
+      admit()
+    }
+    if (waiting.size > 0) background.whenFree(admitWaiting)
   }
-  if (waiting.size > 0) processMemory.refillListeners.add(admitWaiting)
-  else processMemory.refillListeners.delete(admitWaiting)
-}
+  return { waiting, copiesByJob, admitWaiting }
+})
 
-export const withCopyRoom = <A, E, R>(
-  job: object,
+export const inCopyTurn = <A, E, R>(
+  job: { readonly host: { readonly budget: Budget } },
   recordBytes: number,
   request: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   recordBytes <= smallRequestBytes
     ? request
     : Effect.suspend(() => {
+        const { budget } = job.host
+        const { admitWaiting, copiesByJob, waiting } = lineOf(budget)
         let heldBytes = 0
         let isWaiting = false
         const turn = Latch.makeUnsafe(false)
         const admit = () => {
           heldBytes = copiesOfRecords * recordBytes
-          copies.add(job, heldBytes)
-          processMemory.backgroundBytes -= heldBytes
+          const copies = copiesByJob.get(job) ?? budget.of.batchCopies.upTo()
+          copiesByJob.set(job, copies)
+          copies.take(heldBytes)
+          budget.background.take(heldBytes)
           // Opening the latch runs a waiting request at once, which must not happen inside another request's `leave`.
           if (isWaiting) queueMicrotask(() => turn.openUnsafe())
           else turn.openUnsafe()
@@ -54,7 +61,9 @@ export const withCopyRoom = <A, E, R>(
         })
         const leave = Effect.sync(() => {
           waiting.delete(admit)
-          copies.add(job, -heldBytes)
+          const copies = copiesByJob.get(job)
+          copies?.release(heldBytes)
+          if (copies?.bytes === 0) copiesByJob.delete(job)
           admitWaiting()
         })
         return Effect.ensuring(enter, leave)

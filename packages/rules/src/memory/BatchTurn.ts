@@ -1,6 +1,5 @@
 /**
- * Shares a part of the memory budget among the batches of all rules and connectors of the process. On a node with ample memory, no reader
- * waits until memory is short.
+ * Gives the readers of all rules and connectors of a node their turns at the memory for batches.
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
@@ -9,10 +8,11 @@
  * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
+import { type Budget, perBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as Effect from "effect/Effect"
-import { SpareShare } from "./SpareShare.js"
+import { hasRoomBeside } from "./hasRoomBeside.js"
 
 /** A sink converts the records, joins them into a request, and its client library copies that. */
 export const copiesOfRecords = 4
@@ -29,29 +29,19 @@ const checkEveryMs = 250
 type Pool = "main" | "reserve"
 
 interface JobUsage {
-  readonly bytes: Record<Pool, number>
+  readonly pools: Record<Pool, Allowance>
   /** When each reader that holds memory began its current batch. */
-  readonly begunAtMsByReader: Map<BatchRoom, number>
+  readonly begunAtMsByReader: Map<BatchTurn, number>
   readonly waiting: Set<(pool: Pool) => void>
   /** What the buffers of the latest batch took. A compressed batch can take many times its stored size. */
   latestBufferBytes: number
   /** The buffers of all its readers. */
   bufferBytes: number
-  /** The job's part of `buffers`, which is about its largest batch. */
-  countedBytes: number
+  /** About its largest batch, without the copies, which `inCopyTurn` limits. The pools limit the further batches. */
+  readonly largestBuffers: Allowance
 }
 
 const usageByJob = new WeakMap<object, JobUsage>()
-const waitingJobs = new Set<JobUsage>()
-const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
-/** One batch of each job, without its copies, which `withCopyRoom` limits. The pools limit the further batches. */
-const buffers = new SpareShare()
-let stopCheck: (() => void) | undefined
-
-const roomOf = ({ bytes }: JobUsage, pool: Pool): number =>
-  processMemory.isAmple && !processMemory.isShort
-    ? Number.POSITIVE_INFINITY
-    : processMemory.workingBytes / 8 - processBytes[pool] - bytes[pool]
 
 const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
   const nowMs = performance.now()
@@ -59,42 +49,61 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
   return true
 }
 
-/** The pool in which a further reader of the job may begin now. */
-const poolFor = (usage: JobUsage): Pool | undefined => {
-  if (usage.bytes.main === 0) return buffers.hasRoomFor(usage, true) ? "main" : undefined
-  if (roomOf(usage, "main") > 0) return "main"
-  // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
-  const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
-  return hasSpare && roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
-}
+/** The readers of one node that wait for a turn. */
+class BatchLine {
+  /** The `largestBuffers` of the jobs that hold any. */
+  readonly buffers = new Set<Allowance>()
+  readonly waitingJobs = new Set<JobUsage>()
+  private stopCheck: (() => void) | undefined
 
-const admitWaiting = (): void => {
-  for (const usage of waitingJobs) {
-    for (const admit of usage.waiting) {
-      const pool = poolFor(usage)
-      if (pool === undefined) break
-      usage.waiting.delete(admit)
-      // The job moves behind the other waiting jobs.
-      waitingJobs.delete(usage)
-      waitingJobs.add(usage)
-      admit(pool)
+  constructor(private readonly of: Budget["of"]) {}
+
+  hasRoomForBuffers({ largestBuffers }: JobUsage, isFirst = largestBuffers.bytes === 0): boolean {
+    return hasRoomBeside(this.of.batchBuffers, this.buffers, isFirst)
+  }
+
+  /** The pool in which a further reader of the job may begin now. */
+  private poolFor(usage: JobUsage): Pool | undefined {
+    const { main, reserve } = usage.pools
+    if (main.bytes === 0) return this.hasRoomForBuffers(usage, true) ? "main" : undefined
+    if (!main.isFull) return "main"
+    // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
+    const { batches, batchRetries, stalledBatches } = this.of
+    const hasSpare = stalledBatches.bytes === 0 || batchRetries.bytesMax > batches.bytes + stalledBatches.bytes
+    return hasSpare && !reserve.isFull && isStalled(usage) ? "reserve" : undefined
+  }
+
+  admitWaiting(): void {
+    const { waitingJobs } = this
+    for (const usage of waitingJobs) {
+      for (const admit of usage.waiting) {
+        const pool = this.poolFor(usage)
+        if (pool === undefined) break
+        usage.waiting.delete(admit)
+        // The job moves behind the other waiting jobs.
+        waitingJobs.delete(usage)
+        waitingJobs.add(usage)
+        admit(pool)
+      }
+      if (usage.waiting.size === 0) waitingJobs.delete(usage)
     }
-    if (usage.waiting.size === 0) waitingJobs.delete(usage)
+    if (waitingJobs.size > 0) this.stopCheck ??= systemTime.after(checkEveryMs, this.check)
+    else {
+      this.stopCheck?.()
+      this.stopCheck = undefined
+    }
   }
-  if (waitingJobs.size > 0) stopCheck ??= systemTime.after(checkEveryMs, check)
-  else {
-    stopCheck?.()
-    stopCheck = undefined
+
+  private readonly check = (): void => {
+    this.stopCheck = undefined
+    this.admitWaiting()
   }
 }
 
-const check = (): void => {
-  stopCheck = undefined
-  admitWaiting()
-}
+const lineOf = perBudget(({ of }) => new BatchLine(of))
 
-/** The memory that the reader of one partition holds. */
-export class BatchRoom {
+/** The turn of the reader of one partition. */
+export class BatchTurn {
   /** The size of the next batch. */
   bytesMax = batchBytesMin
   private bytes = 0
@@ -104,18 +113,21 @@ export class BatchRoom {
   private pool: Pool = "main"
   private enteredAtMs = 0
   private readonly usage: JobUsage
+  private readonly line: BatchLine
 
   constructor(
-    job: object,
+    job: { readonly host: { readonly budget: Budget } },
     private readonly sink: { readonly bytesMax: number }
   ) {
+    const { budget } = job.host
+    this.line = lineOf(budget)
     this.usage = usageByJob.get(job) ?? {
-      bytes: { main: 0, reserve: 0 },
+      pools: { main: budget.of.batches.forHolder(), reserve: budget.of.stalledBatches.forHolder() },
       begunAtMsByReader: new Map(),
       waiting: new Set(),
       latestBufferBytes: 0,
       bufferBytes: 0,
-      countedBytes: 0
+      largestBuffers: budget.of.batchBuffers.upTo()
     }
     usageByJob.set(job, this.usage)
   }
@@ -125,13 +137,13 @@ export class BatchRoom {
     const { enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
     if (pool === "reserve") return !isTurnOver
-    if (isTurnOver && (usage.waiting.size > 0 || !buffers.hasRoomFor(usage))) return false
+    if (isTurnOver && (usage.waiting.size > 0 || !this.line.hasRoomForBuffers(usage))) return false
     return this.hasRoomBesideOthers
   }
 
   private get hasRoomBesideOthers(): boolean {
     const { bytes, pool, usage } = this
-    return usage.bytes[pool] === bytes || roomOf(usage, pool) + 2 * bytes > 0
+    return usage.pools[pool].bytes === bytes || usage.pools[pool].freeBytes + 2 * bytes > 0
   }
 
   /** Reserves the memory for a read. It waits for that unless the reader has stayed. */
@@ -145,7 +157,7 @@ export class BatchRoom {
         usage.begunAtMsByReader.set(this, nowMs)
         this.pool = pool
         // This reader may stall too, so it takes as little of the reserve as it can.
-        const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (roomOf(usage, pool) + 2 * this.bytes))
+        const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (usage.pools[pool].freeBytes + 2 * this.bytes))
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
         const readBytes = this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes, this.givenBackBytes)
         this.resize(Math.max(this.bytes, readBytes), readBytes)
@@ -155,8 +167,8 @@ export class BatchRoom {
       }
       if (this.bytes > 0) return admit(this.pool)
       usage.waiting.add(admit)
-      waitingJobs.add(usage)
-      admitWaiting()
+      this.line.waitingJobs.add(usage)
+      this.line.admitWaiting()
       isWaiting = true
       return Effect.sync(() => void usage.waiting.delete(admit))
     })
@@ -169,13 +181,13 @@ export class BatchRoom {
   hold(recordBytes: number, bufferBytes: number): boolean {
     if (bufferBytes > 0) {
       this.usage.latestBufferBytes = bufferBytes
-      const fits = bufferBytes <= this.bytes || (this.hasRoomBesideOthers && buffers.hasRoomFor(this.usage))
+      const fits = bufferBytes <= this.bytes || (this.hasRoomBesideOthers && this.line.hasRoomForBuffers(this.usage))
       this.givenBackBytes = fits ? 0 : bufferBytes
       if (this.givenBackBytes > 0) return false
     }
     this.resize(copiesOfRecords * recordBytes + bufferBytes, bufferBytes)
     noteAllocated(copiesOfRecords * recordBytes)
-    admitWaiting()
+    this.line.admitWaiting()
     return true
   }
 
@@ -193,11 +205,12 @@ export class BatchRoom {
     const { usage } = this
     usage.bufferBytes += bufferBytes - this.bufferBytes
     this.bufferBytes = bufferBytes
-    const countedBytes = Math.min(usage.bufferBytes, Math.max(usage.countedBytes, bufferBytes))
-    buffers.add(usage, countedBytes - usage.countedBytes)
-    usage.countedBytes = countedBytes
-    usage.bytes[this.pool] += bytes - this.bytes
-    processBytes[this.pool] += bytes - this.bytes
+    const { largestBuffers, pools } = usage
+    const largestBytes = Math.min(usage.bufferBytes, Math.max(largestBuffers.bytes, bufferBytes))
+    largestBuffers.change(largestBytes - largestBuffers.bytes)
+    if (largestBytes > 0) this.line.buffers.add(largestBuffers)
+    else this.line.buffers.delete(largestBuffers)
+    pools[this.pool].change(bytes - this.bytes)
     this.bytes = bytes
     if (bytes === 0) usage.begunAtMsByReader.delete(this)
   }

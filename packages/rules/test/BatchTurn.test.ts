@@ -1,20 +1,23 @@
-import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Budget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
-import { BatchRoom } from "../src/memory/BatchRoom.js"
+import { BatchTurn } from "../src/memory/BatchTurn.js"
+
+const budget = new Budget()
 
 const mebibyte = 2 ** 20
+const newJob = () => ({ host: { budget } })
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["performance"] }))
 afterEach(() => void vi.useRealTimers())
 
 /** Starts a reader for each partition of a job. Each reads a full batch and keeps it. Returns those that have one so far. */
-const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead = true, job = {} } = {}) => {
-  Object.assign(processMemory, { limitBytes, workingBytes: limitBytes - 176 * mebibyte })
-  const holding: Array<BatchRoom> = []
-  const rooms = Array.from({ length: partitions }, () => new BatchRoom(job, { bytesMax: mebibyte }))
-  const read = (room: BatchRoom) => {
+const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead = true, job = newJob() } = {}) => {
+  budget.update({ limitBytes, workingBytes: limitBytes - 176 * mebibyte })
+  const holding: Array<BatchTurn> = []
+  const rooms = Array.from({ length: partitions }, () => new BatchTurn(job, { bytesMax: mebibyte }))
+  const read = (room: BatchTurn) => {
     if (isRead) room.hold(room.bytesMax, room.bytesMax)
     holding.push(room)
   }
@@ -22,7 +25,7 @@ const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead =
   onTestFinished(async () => {
     await Effect.runPromise(Fiber.interruptAll(readers))
     for (const room of rooms) room.leave()
-    Object.assign(processMemory, {
+    budget.update({
       limitBytes: Number.POSITIVE_INFINITY,
       workingBytes: Number.POSITIVE_INFINITY,
       spareBytes: Number.POSITIVE_INFINITY,
@@ -34,14 +37,13 @@ const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead =
 }
 
 it("with enough memory, every partition has a whole batch", async () => {
-  expect((await stall(100, 2048 * mebibyte)).map(({ bytesMax }) => bytesMax)).toEqual(Array(100).fill(mebibyte))
+  expect((await stall(100, 16_384 * mebibyte)).map(({ bytesMax }) => bytesMax)).toEqual(Array(100).fill(mebibyte))
 })
 
-it("on a node with ample memory, partitions wait only while memory is short", async () => {
-  processMemory.stage = memoryStage.reclaiming
+it("waiting partitions begin when the budget grows", async () => {
   const holding = await stall(100, 2048 * mebibyte)
   expect(holding.length).toBeLessThan(100)
-  processMemory.stage = memoryStage.normal
+  budget.update({ workingBytes: 16_384 * mebibyte })
   await vi.waitUntil(() => holding.length === 100, 5000)
 })
 
@@ -62,7 +64,7 @@ it("a job whose partitions all stall takes a bounded part of the reserve, and le
   const count = holding.length
   for (let second = 0; second < 100; second++) {
     vi.advanceTimersByTime(1000)
-    new BatchRoom({}, { bytesMax: mebibyte }).leave()
+    new BatchTurn(newJob(), { bytesMax: mebibyte }).leave()
     await new Promise((resolve) => setImmediate(resolve))
   }
   expect(holding.length - count).toBe((5 * mebibyte) / (5 * 64 * 1024))
@@ -92,8 +94,8 @@ it("a reader gives way to the waiting partitions of its job after its turn", asy
 })
 
 it("after a batch that has decompressed to much, the next readers of its job reserve as much", async () => {
-  const job = {}
-  const room = new BatchRoom(job, { bytesMax: mebibyte })
+  const job = newJob()
+  const room = new BatchTurn(job, { bytesMax: mebibyte })
   room.hold(mebibyte, 8 * mebibyte)
   room.leave()
   expect(await stall(20, 256 * mebibyte, { job, isRead: false })).toHaveLength(1)
@@ -117,7 +119,7 @@ it("a reader that has given a batch back keeps it at its next turn, although the
 })
 
 it("once stalled batches have used up the spare memory, further jobs wait and begin in their order", async () => {
-  processMemory.spareBytes = 0
+  budget.update({ spareBytes: 0 })
   const jobs = []
   for (let count = 0; count < 16; count++) jobs.push(await stall(2, 256 * mebibyte, { isRead: false }))
   const waiting = jobs.filter((holding) => holding.length === 0)
@@ -130,31 +132,31 @@ it("once stalled batches have used up the spare memory, further jobs wait and be
   await vi.waitUntil(() => waiting[0].length > 0)
   expect(waiting.at(-1)).toEqual([])
 
-  processMemory.spareBytes = 200 * mebibyte
+  budget.update({ spareBytes: 200 * mebibyte })
   await vi.waitUntil(() => waiting.every((holding) => holding.length > 0), 5000)
 })
 
 it("a few stalled jobs do not stop the others when memory becomes short, however many batches they hold", async () => {
-  for (let count = 0; count < 4; count++) expect(await stall(400, 2048 * mebibyte)).toHaveLength(400)
-  Object.assign(processMemory, { stage: memoryStage.reclaiming, spareBytes: 0 })
+  for (let count = 0; count < 4; count++) expect(await stall(400, 2 ** 20 * mebibyte)).toHaveLength(400)
+  budget.update({ stage: memoryStage.reclaiming, spareBytes: 0 })
   expect(await stall(1, 2048 * mebibyte)).toHaveLength(1)
 })
 
 it("a large batch that is stalled in the reserve does not stop the other partitions of its job", async () => {
-  const job = {}
+  const job = newJob()
   const holding = await stall(100, 256 * mebibyte, { job })
   const count = holding.length
   vi.advanceTimersByTime(1000)
   await vi.waitUntil(() => holding.length > count, 5000)
   expect(holding[count].hold(100, 12 * mebibyte)).toBe(true)
-  processMemory.spareBytes = 0
+  budget.update({ spareBytes: 0 })
   for (const room of holding.slice(0, count)) room.leave()
   await vi.waitUntil(() => holding.length > count + 1, 5000)
 })
 
 it("of many jobs whose batches decompress to much, only those that fit keep them, also at their next turn", async () => {
-  processMemory.spareBytes = 200 * mebibyte
-  const rooms: Array<BatchRoom> = []
+  budget.update({ spareBytes: 200 * mebibyte })
+  const rooms: Array<BatchTurn> = []
   for (let count = 0; count < 30; count++) rooms.push(...(await stall(1, 256 * mebibyte, { isRead: false })))
   expect(rooms).toHaveLength(30)
   const refused = rooms.filter((room) => {

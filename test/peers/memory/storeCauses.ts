@@ -1,0 +1,109 @@
+/**
+ * The ways in which an object store makes a broker hold memory: topics in S3, topics with a tier, and Iceberg tables.
+ */
+import { randomBytes } from "node:crypto"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { json } from "node:stream/consumers"
+import type { Table, TableChange } from "../../../packages/rules/src/connectors/iceberg/core/Table.js"
+import { changed, newTable } from "../../../packages/rules/test/MemoryCatalog.js"
+import { type Cause, range, receipts } from "./Cause.js"
+import { produceFlood } from "./kafkaCauses.js"
+import type { World } from "./World.js"
+
+const partitions = 24
+
+/** Each partition has its own producer, and gets requests of about 800 KB. Returns the numbers of the acknowledged records. */
+const fill = async (world: World, topic: string) => {
+  const producers = await Promise.all(range(partitions).map(() => world.producer()))
+  const filling = randomBytes(800_000)
+  return world.repeat(partitions, Number.POSITIVE_INFINITY, async (number) => {
+    const [value, partition] = [Buffer.from(filling), number % partitions]
+    value.writeUInt32BE(number)
+    await producers[partition].send({ topic, messages: [{ value, partition }] })
+    return value.length
+  })
+}
+
+/** After a crash nothing is cached. Two groups with default settings then read all partitions from their beginning. */
+const readAfterCrash = async (world: World, topic: string, acknowledged: ReadonlyArray<number>) => {
+  await world.crash()
+  const groups = range(2).map(() => receipts(world, acknowledged))
+  for (const [at, received] of groups.entries()) await world.consume(topic, `${topic}${at}`, received.add)
+  return async () => {
+    for (const received of groups) await received.all()
+    await world.admin("DELETE", `topics/${topic}`)
+  }
+}
+
+export const backlogInS3: Cause = async (world) => {
+  const topic = world.newName()
+  await world.admin("PUT", `topics/${topic}`, { partitions, engine: "s3" })
+  return readAfterCrash(world, topic, await fill(world, topic))
+}
+
+export const backlogInTier: Cause = async (world) => {
+  const topic = world.newName()
+  await world.admin("PUT", `topics/${topic}`, { partitions, settings: [{ key: "remote.storage.enable", value: "true" }] })
+  const acknowledged = await fill(world, topic)
+  const hasMoved = async () => {
+    const all: Array<{ localStartOffset?: number }> = await world.admin("GET", `topics/${topic}/partitions`)
+    return all.every(({ localStartOffset = 0 }) => localStartOffset > 0)
+  }
+  await world.until(hasMoved, "the tier has records of every partition")
+  return readAfterCrash(world, topic, acknowledged)
+}
+
+/** A REST catalog whose namespaces all exist. */
+const startCatalog = async (world: World) => {
+  const tablesByName = new Map<string, Table>()
+  const server = createServer(async (request, response) => {
+    const answer = (status: number, body: object) => response.writeHead(status).end(JSON.stringify(body))
+    if (request.url === "/v1/config") return answer(200, { defaults: {}, overrides: {} })
+    const name = /\/tables\/([^/?]+)/.exec(request.url ?? "")?.[1]
+    if (name === undefined) {
+      const definition = (await json(request)) as Parameters<typeof newTable>[0] & { readonly name: string }
+      if (!tablesByName.has(definition.name)) tablesByName.set(definition.name, newTable(definition))
+      return answer(200, {})
+    }
+    const change = request.method === "POST" ? ((await json(request)) as TableChange) : undefined
+    const known = tablesByName.get(name)
+    if (known === undefined) return answer(404, { error: { type: "NoSuchTableException", message: name } })
+    const table = change === undefined ? known : changed(known, change)
+    if (table === undefined) return answer(409, {})
+    tablesByName.set(name, table)
+    return answer(200, { metadata: { "format-version": 2, ...table } })
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  world.onStop(() => server.close().closeAllConnections())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Several connectors begin on the same backlog, each with its own table in the bucket. The first must commit all of it. */
+export const icebergBacklog: Cause = async (world) => {
+  const [topic, producer, catalog] = [world.newName(), await world.producer(), await startCatalog(world)]
+  await world.admin("PUT", `topics/${topic}`, { partitions: 4 })
+  let sentCount = 0
+  const spread = (messages: Array<{ value: Buffer }>) => messages.map(({ value }) => ({ value, partition: sentCount++ % 4 }))
+  const count = await produceFlood(world, (messages) => producer.send({ topic, messages: spread(messages) }), 1 / 4)
+  const paths = range(4).map((at) => `connectors/${topic}${at}`)
+  const connector = { type: "parquet", topic, start: "earliest", flushSeconds: 1, s3: { ...world.bucket, prefix: "lake" } }
+  for (const [at, path] of paths.entries())
+    await world.admin("PUT", path, { ...connector, iceberg: { catalog, table: `tests.table${at}` } })
+  let status: { readonly sent?: number } | undefined
+  const hasCommitted = (wanted: number) =>
+    world.until(
+      async () => {
+        status = (await world.admin("GET", paths[0])).status
+        return (status?.sent ?? 0) >= wanted
+      },
+      () => `the first connector commits ${wanted} records: ${JSON.stringify(status)}`
+    )
+  await hasCommitted(count / 4)
+  return async () => {
+    for (const path of paths.slice(1)) await world.admin("DELETE", path)
+    await hasCommitted(count)
+    for (const path of [paths[0], `topics/${topic}`]) await world.admin("DELETE", path)
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * The ways in which one tenant fills a node that another tenant uses too.
+ */
+import { expect } from "vitest"
+import type { Cause } from "./Cause.js"
+
+/** One tenant retains messages until it is refused, and leaves. The default tenant must still be served, and the alarm must name the first. */
+export const retainingTenant: Cause = async (world) => {
+  const tenant = `${world.newName()}tenant`
+  await world.admin("PUT", `tenants/${tenant}`, {})
+  const login = { username: `${tenant}:app` }
+  const loud = await world.mqtt(login)
+  const acknowledged = await world.flood((body, number) => loud.publishAsync(`images/${number}`, body, { qos: 1, retain: true }))
+  loud.end(true)
+  await world.isServed()
+  const session = { clientId: tenant, clean: false, properties: { sessionExpiryInterval: 10 } }
+  expect((await world.mqtt(session)).connected).toBe(true)
+  const alarms = async () => JSON.stringify((await world.admin("GET", "alarms")).active)
+  await world.until(async () => (await alarms()).includes(`tenant ${tenant} holds the most`), "an alarm names the tenant")
+  return async () => {
+    const cleaner = await world.mqtt(login)
+    for (const number of acknowledged) await cleaner.publishAsync(`images/${number}`, "", { qos: 1, retain: true })
+    await world.until(async () => !(await alarms()).includes("memory-"), "the alarm ends")
+  }
+}
