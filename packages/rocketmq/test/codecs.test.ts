@@ -141,9 +141,12 @@ describe("codecs", () => {
 
   it("find a message again by its locator", () =>
     fc.assert(
-      fc.property(fc.boolean(), fc.nat(65_535), fc.integer({ min: 0, max: 2 ** 46 - 1 }), (isRetry, partition, offset) => {
+      fc.property(fc.boolean(), fc.nat(65_535), fc.integer({ min: 0, max: 2 ** 45 - 1 }), (isRetry, partition, offset) => {
         const id = locatorId(Buffer.alloc(8), locatorOf(isRetry, partition, offset))
         expect(parseLocator(String(BigInt(`0x${id}`)))).toEqual({ isRetry, partition, offset })
+        const tagged = locatorId(Buffer.alloc(8), locatorOf(isRetry, partition, offset, 1023))
+        const topicTag = offset < 2 ** 35 ? 1023 : undefined
+        expect(parseLocator(String(BigInt(`0x${tagged}`)))).toEqual({ isRetry, partition, offset, topicTag })
       })
     ))
 

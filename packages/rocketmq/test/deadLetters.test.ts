@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type Cursor, Cursors, moveCursor } from "../src/consumers/Cursors.js"
 import { SharedReader } from "../src/consumers/SharedReader.js"
-import { sendBack } from "../src/remoting/produce.js"
+import { sendBack } from "../src/remoting/sendBack.js"
 import { Request, success } from "../src/remoting/Request.js"
 
 const topic = { tenant: "default", name: "orders", topicId: 7, createdAtMs: 1, partitions: 1 }

@@ -135,6 +135,19 @@ describe("RocketMQ's remoting protocol", () => {
     expect((await client.pull("g", "%DLQ%retrier", 0)).messages).toMatchObject([{ body: "x", retries: 2 }])
   })
 
+  it("finds a message that is sent back or viewed without its topic", async () => {
+    const topics = ["unnamed-a", "unnamed-b"]
+    await Promise.all([...topics, "%RETRY%older"].map((topic) => route(topic)))
+    for (const topic of topics) await client.send(topic, `of ${topic}`)
+    const [message] = (await client.pull("older", "unnamed-b", 0)).messages
+    const offset = message?.locator ?? ""
+    expect((await client.call(33, { offset })).body.includes("of unnamed-b")).toBe(true)
+    expect(await client.call(36, { group: "older", delayLevel: 1, offset })).toMatchObject({ code: 0 })
+    expect((await client.pull("older", "%RETRY%older", 0)).messages).toMatchObject([
+      { body: "of unnamed-b", properties: { RETRY_TOPIC: "unnamed-b" } }
+    ])
+  })
+
   it("asks another producer of the group about a transaction", async () => {
     await route("halves")
     const [first, heir] = [await open(), await open()]

@@ -12,6 +12,8 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
+import { tagOfTopic } from "../codec/WireMessage.js"
 import * as Effect from "effect/Effect"
 import type { Client } from "./Clients.js"
 import type { Message } from "../core/Message.js"
@@ -74,6 +76,11 @@ export class Topics {
   /** Whether the topic that had this id still exists. */
   exists(tenant: string, stored: string, topicId: number): boolean {
     return topicWithId(this.metadata.image(), tenant, stored, topicId) !== undefined
+  }
+
+  /** The topic's tag in the ids of its messages. A node of release 0.10.0 would take it for a part of the offset. */
+  tagOf(topic: Topic): number | undefined {
+    return isFinalized(this.metadata.image()) ? tagOfTopic(topic) : undefined
   }
 
   all(tenant: string): ReadonlyArray<Topic> {

@@ -9,7 +9,8 @@ import { parseProperties } from "./Properties.js"
 
 /**
  * What a client gives back to name a message. Where Apache RocketMQ has the position in its commit log, the upper half is a flag for the retry
- * topic, 16 bits of partition and the top of the offset.
+ * topic, 16 bits of partition and the top of the offset. If the highest of the offset's 46 bits is set, the next 10 are a tag of the topic.
+ * Apache RocketMQ finds a message by its position alone, so clients need not name the topic.
  */
 export interface Locator {
   readonly high: number
@@ -19,16 +20,27 @@ export interface Locator {
 const word = 2 ** 32
 const batchMessagesMax = 10_000
 
-export const locatorOf = (isRetry: boolean, partition: number, offset: number): Locator => ({
-  high: (isRetry ? 1 << 30 : 0) | (partition << 14) | Math.floor(offset / word),
-  low: offset % word
-})
+const taggedOffsetsEnd = 2 ** 35
+
+export const tagOfTopic = ({ topicId }: { readonly topicId: number }): number => topicId & 0x3ff
+
+/** An offset that needs the bits of the tag goes without it. */
+export const locatorOf = (isRetry: boolean, partition: number, offset: number, topicTag?: number): Locator => {
+  const tagBits = topicTag === undefined || offset >= taggedOffsetsEnd ? 0 : (1 << 13) | (topicTag << 3)
+  return { high: (isRetry ? 1 << 30 : 0) | (partition << 14) | tagBits | Math.floor(offset / word), low: offset % word }
+}
 
 export const locatorOfId = (id: number): Locator => ({ high: Math.floor(id / word), low: id % word })
 
 export const parseLocator = (text: string) => {
   const value = /^\d{1,19}$/.test(text) ? BigInt(text) : refuse("invalid", `invalid message offset "${text}"`)
-  return { isRetry: value >> 62n === 1n, partition: Number((value >> 46n) & 0xffffn), offset: Number(value & (2n ** 46n - 1n)) }
+  const isTagged = ((value >> 45n) & 1n) === 1n
+  return {
+    isRetry: value >> 62n === 1n,
+    partition: Number((value >> 46n) & 0xffffn),
+    topicTag: isTagged ? Number((value >> 35n) & 0x3ffn) : undefined,
+    offset: Number(BigInt.asUintN(isTagged ? 35 : 45, value))
+  }
 }
 
 /** The eight bytes of a host; of an address that is not IPv4, only the port. */

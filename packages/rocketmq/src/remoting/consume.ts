@@ -156,6 +156,7 @@ export const pull = (
     const retryGroup = groupOfRetryTopic(topic.name)
     const delivery = { topic: request.text("topic"), topicId, partition, storeHost: session.storeHost }
     const writer = new DeliveryWriter(delivery)
+    const topicTag = broker.topics.tagOf(topic)
     const mayFilterOn = filterTurn(subscribed)
     const { cursor } = run
     let turnBytes = 0
@@ -169,7 +170,7 @@ export const pull = (
         if (filter?.(message.properties) === false) continue
         broker.topics.checkRetry(request.client, "subscribe", topic, message)
       }
-      writer.write(cursor, locatorOf(retryGroup === group, partition, cursor.offset))
+      writer.write(cursor, locatorOf(retryGroup === group, partition, cursor.offset, topicTag))
     }
     broker.runs.keep(reader, run)
     if (writer.count === 0) return answer(responseCode.noMatch, run.nextOffset)

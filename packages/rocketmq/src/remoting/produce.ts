@@ -1,21 +1,18 @@
 /**
- * Sending, transactions, and messages that consumers send back.
+ * Sending messages, and ending their transactions.
  */
-import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
-import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
+import { recordOf } from "@effectmq/topics/LogRecord"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { OpenTransaction } from "../broker/Clients.js"
 import { isOneWay, type Outgoing } from "../codec/Command.js"
 import { DeliveryWriter } from "../codec/DeliveryWriter.js"
 import { parseProperties } from "../codec/Properties.js"
 import { unpackBody } from "../codec/unpackBody.js"
-import { decodeBatch, locatorId, locatorOf, locatorOfId, parseLocator } from "../codec/WireMessage.js"
-import { delayMsOfLevel, fromRecord, identified, type Message, propertiesBytesMax, toRecord } from "../core/Message.js"
-import { brokerName, clientName, deadLetterTopicOf, groupOfRetryTopic, regionName, retryTopicOf } from "../core/names.js"
-import { deadLetterIdOf } from "../consumers/deadLetterIdOf.js"
+import { decodeBatch, locatorId, locatorOf, locatorOfId } from "../codec/WireMessage.js"
+import { fromRecord, type Message, propertiesBytesMax } from "../core/Message.js"
+import { brokerName, clientName, deadLetterTopicOf, groupOfRetryTopic, regionName } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { recallHandleOf, type Sent } from "../broker/Sender.js"
 import { checkPartition } from "../broker/Topics.js"
@@ -24,8 +21,6 @@ import { type Handler, type Request, success } from "./Request.js"
 export const sendCode = { long: 10, short: 310, batch: 320 } as const
 
 const checkTransactionCode = 39
-/** Clients wait five seconds for the answer to a send-back. */
-const describeMsMax = 1000
 const systemFlag = { compressed: 1, commit: 8, rollback: 12 } as const
 
 export const longNames = {
@@ -73,11 +68,21 @@ export const messagesOf = (request: Request, names: typeof longNames): ReadonlyA
 /** Clients with message traces turned on write them only if a send is answered with these. */
 export const traceFields = { MSG_REGION: regionName, TRACE_ON: "true" }
 
-const sentResponse = ({ session }: Request, partition: number, messages: ReadonlyArray<Message>, sent: Sent): Outgoing => {
+const sentResponse = (
+  { broker, session }: Request,
+  topic: Topic,
+  partition: number,
+  messages: ReadonlyArray<Message>,
+  sent: Sent
+): Outgoing => {
   const { heldId, isTransaction, offset } = sent
   const first = messages[0] as Message
+  const topicTag = broker.topics.tagOf(topic)
   const idAt = (_: unknown, index: number) =>
-    locatorId(session.storeHost, heldId === undefined ? locatorOf(false, partition, offset + index) : locatorOfId(heldId))
+    locatorId(
+      session.storeHost,
+      heldId === undefined ? locatorOf(false, partition, offset + index, topicTag) : locatorOfId(heldId)
+    )
   const fields = {
     msgId: messages.map(idAt).join(),
     queueId: String(partition),
@@ -89,7 +94,7 @@ const sentResponse = ({ session }: Request, partition: number, messages: Readonl
   return { code: success.code, fields }
 }
 
-const retriesMaxOf = (request: Request, field: string, group: string): number => {
+export const retriesMaxOf = (request: Request, field: string, group: string): number => {
   const asked = request.integer(field, -1)
   return asked >= 0 ? asked : request.broker.rules.policyOf(request.client.tenant, group).deliveryCountMax - 1
 }
@@ -109,7 +114,7 @@ export const send = (request: Request, done: (result: Outgoing | Refusal) => voi
   const sendTo = (target: Topic, at: number) =>
     broker.sender.send(
       { client, topic: target, partition: at, messages, unpackedBytes, producer, isOneWay: isOneWay(command) },
-      (sent) => done(sent instanceof Refusal ? sent : sentResponse(request, partition, messages, sent))
+      (sent) => done(sent instanceof Refusal ? sent : sentResponse(request, topic, partition, messages, sent))
     )
   const group = groupOfRetryTopic(topic.name)
   const [first] = messages
@@ -125,40 +130,6 @@ export const send = (request: Request, done: (result: Outgoing | Refusal) => voi
   const target = () => Effect.map(broker.topics.ensure(client.tenant, deadLetterTopicOf(group)), (found) => sendTo(found, 0))
   broker.run(target, (refusal) => refusal instanceof Refusal && done(refusal))
 }
-
-export const sendBack: Handler = (request) =>
-  Effect.gen(function* () {
-    const { broker, client } = request
-    const group = client.group(request.text("group"))
-    const { isRetry, offset, partition } = parseLocator(request.text("offset"))
-    const topic = broker.topics.readable(client, isRetry ? retryTopicOf(group) : request.text("originTopic"))
-    const place = placeOf(topic, checkPartition(topic, partition))
-    const { batches } = yield* broker.consumers.Read({ ...place, from: offset, bytesMax: 1, waitMs: 0 })
-    const record = recordAt(batches, offset) ?? refuse("invalid", `queue ${partition} of ${topic.name} has no offset ${offset}`)
-    const message = identified(fromRecord(record), topic.topicId, partition, offset)
-    broker.topics.checkRetry(client, "subscribe", topic, message)
-    const { properties } = message
-    if (!isRetry) properties.set("RETRY_TOPIC", clientName(topic.name))
-    if (!properties.has("ORIGIN_MESSAGE_ID")) properties.set("ORIGIN_MESSAGE_ID", properties.get("UNIQ_KEY") ?? "")
-    const level = request.integer("delayLevel", 0) || 3 + message.retries
-    const isGivenUp = level < 0 || message.retries >= retriesMaxOf(request, "maxReconsumeTimes", group)
-    message.retries++
-    const nowMs = agreedNowMs()
-    const again = toRecord(message, nowMs)
-    if (isGivenUp) {
-      // Without the group's pass, a repeat cannot be told from a record that the group reads again after a reset.
-      // While the group's coordinator is down, the dead letter is therefore stored without a source id.
-      const describe = Effect.timeout(broker.consumers.Describe({ tenant: client.tenant, group }), describeMsMax)
-      const described = yield* Effect.orElseSucceed(describe, () => undefined)
-      const pass = described?.cursors.find((one) => one.topicId === topic.topicId && one.partition === partition)?.pass
-      const sourceId = pass === undefined ? undefined : deadLetterIdOf(topic, { partition, offset, pass }, record)
-      yield* broker.rules.deadLetter(topic, group, again, sourceId)
-    } else {
-      const target = yield* broker.topics.ensure(client.tenant, retryTopicOf(group))
-      yield* broker.sender.hold(client, target, 0, again, nowMs + delayMsOfLevel(level))
-    }
-    return success
-  })
 
 export const endTransaction: Handler = (request) => {
   const outcome = request.integer("commitOrRollback")

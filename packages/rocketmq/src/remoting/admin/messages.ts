@@ -11,9 +11,10 @@ import * as Effect from "effect/Effect"
 import { endsOnly } from "../../consumers/ConsumerPorts.js"
 import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { DeliveryWriter } from "../../codec/DeliveryWriter.js"
-import { locatorOf, parseLocator } from "../../codec/WireMessage.js"
+import { locatorOf, parseLocator, tagOfTopic } from "../../codec/WireMessage.js"
 import { fromRecord, identified, idOf, type Message } from "../../core/Message.js"
-import { groupOfRetryTopic } from "../../core/names.js"
+import { mayRead } from "../../broker/Topics.js"
+import { clientName, groupOfRetryTopic } from "../../core/names.js"
 import { refuse } from "../../core/Refusal.js"
 import { type Handler, type Request, responseCode, success } from "../Request.js"
 import { type Place, placesOf, queuesAtOnce } from "./queues.js"
@@ -90,8 +91,10 @@ class Search {
       // Rights may have changed during the search.
       const client = this.request.loggedIn()
       broker.topics.checkRetry(client, "subscribe", broker.topics.readable(client, this.topic.name), message)
-      const writer = new DeliveryWriter({ topic: this.request.text("topic"), topicId, partition, storeHost: session.storeHost })
-      writer.write(cursor, locatorOf(groupOfRetryTopic(this.topic.name) !== undefined, partition, cursor.offset))
+      const topic = this.request.optional("topic") || clientName(this.topic.name)
+      const writer = new DeliveryWriter({ topic, topicId, partition, storeHost: session.storeHost })
+      const isRetry = groupOfRetryTopic(this.topic.name) !== undefined
+      writer.write(cursor, locatorOf(isRetry, partition, cursor.offset, broker.topics.tagOf(this.topic)))
       this.foundBytes += writer.sizeBytes
       this.found.push(Buffer.from(writer.finish()))
     }
@@ -104,9 +107,18 @@ const messageAt = (request: Request, topic: Topic, partition: number, offset: nu
   return Effect.as(partition < topic.partitions ? search.scan(range) : Effect.void, search.found)
 }
 
+/** Clients before release 5 send only the id. */
+const topicToView = (request: Request, topicTag: number | undefined): Topic => {
+  const { broker, client } = request
+  const name = request.optional("topic")
+  if (name) return broker.topics.readable(client, name)
+  const tagged = broker.topics.all(client.tenant).filter((one) => tagOfTopic(one) === topicTag && mayRead(client, one))
+  return tagged.length === 1 ? tagged[0] : refuse("invalid", "the id does not identify a topic, so the field topic is needed")
+}
+
 export const viewMessage: Handler = (request) => {
-  const topic = request.broker.topics.readable(request.client, request.text("topic"))
-  const { isRetry, offset, partition } = parseLocator(request.text("offset"))
+  const { isRetry, offset, partition, topicTag } = parseLocator(request.text("offset"))
+  const topic = topicToView(request, topicTag)
   const missing = { code: responseCode.error, remark: `topic ${topic.name} has no message with this id` }
   if (isRetry && groupOfRetryTopic(topic.name) === undefined) return Effect.succeed(missing)
   return Effect.map(messageAt(request, topic, partition, offset), ([body]) =>
