@@ -56,6 +56,24 @@ it("a record whose lock ends goes to a waiting member, and is given up at the de
   expect(lines).toContain("a share group gives up records at its delivery limit")
 })
 
+it.each(["fetched", "been reset"])("a group that has %s reads an added partition from its start", async (how) => {
+  const [{ identity, place }] = await start({ "share.auto.offset.reset": "latest" })
+  const grow = (count: number) => admin.call("CreatePartitions", 2, { topics: [{ name: "t", count, assignments: null }] })
+  const fetch = (partitionIndex: number) => new ShareMember(admin, identity, { ...place, partitionIndex }).fetch()
+  await grow(2)
+  await admin.produce("t", ["old"], { partition: 1 })
+  if (how === "fetched") await fetch(0)
+  else {
+    for (const memberId of "ab") await new ShareMember(admin, { ...identity, memberId }, place).heartbeat(-1)
+    const topics = [{ topicName: "t", partitions: [{ partitionIndex: 0, startOffset: 0 }] }]
+    expect(await admin.call("AlterShareGroupOffsets", 0, { groupId: "g", topics })).toMatchObject({ errorCode: 0 })
+    await new ShareMember(admin, identity, place).heartbeat(0, ["t"])
+  }
+  await grow(3)
+  await admin.produce("t", ["new"], { partition: 2 })
+  expect([await fetch(1), await fetch(2)]).toEqual([[], ["0-0#1"]])
+})
+
 it("only its holder settles a record, and a closed connection gives its records back", async () => {
   const [a, b] = await start()
   await produce(3, 3)

@@ -51,7 +51,7 @@ export interface Delivery<A> {
 }
 
 export interface SubscribeOptions<E = never> {
-  /** Default: all current partitions of the topic. Within a group, only one subscription at a time may read a partition. */
+  /** Default: all partitions of the topic, also those that are added later. Within a group, only one subscription at a time may read a partition. */
   readonly partitions?: ReadonlyArray<number>
   /** The stream waits while this many records of a partition are not acknowledged. Default 10,000. */
   readonly unacknowledgedMax?: number

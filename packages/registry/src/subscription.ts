@@ -10,7 +10,7 @@ import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/image/Image"
+import { topicOf, topicWithId } from "@effectmq/metadata/core/image/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { InvalidField, UnknownTopic } from "@effectmq/schemas/metadata/MetadataError"
@@ -170,11 +170,20 @@ export const subscription = <A, E>(
         return yield* new InvalidField({ field: "engine", value: topic.engine, reason })
       }
       const stored = yield* storedPositions(ofPositions)
-      const cursors = (partitions ?? all).map((partition) => {
+      const cursorOf = (current: Topic, partition: number): Cursor => {
         // A topic that was deleted and created again has another id.
         const key = `${topic.topicId}/${partition}/${group}`
-        return new Cursor(topic, partition, key, stored.get(key) ?? 0, Math.max(1, unacknowledgedMax))
+        return new Cursor(current, partition, key, stored.get(key) ?? 0, Math.max(1, unacknowledgedMax))
+      }
+      const cursors = (partitions ?? all).map((partition) => cursorOf(topic, partition))
+      const metadata = yield* Metadata
+      const addCursors = Effect.sync(() => {
+        const current = topicWithId(metadata.image(), tenant, name, topic.topicId)
+        const count = cursors.length
+        while (current !== undefined && cursors.length < current.partitions) cursors.push(cursorOf(current, cursors.length))
+        return cursors.slice(count)
       })
+      const added = partitions === undefined ? Stream.fromIterableEffectRepeat(Effect.delay(addCursors, 1000)) : Stream.empty
       /** After a failure it is written the next time. */
       const saveOne = (cursor: Cursor) =>
         awaitCallback<void>((resume) => {
@@ -189,11 +198,12 @@ export const subscription = <A, E>(
             )
           })
         })
-      const save = Effect.forEach(cursors, saveOne, { concurrency: "unbounded", discard: true })
+      const save = Effect.suspend(() => Effect.forEach([...cursors], saveOne, { concurrency: "unbounded", discard: true }))
       yield* Effect.addFinalizer(() => save)
       yield* Effect.forkScoped(save.pipe(repeatEvery(1000)))
-      return Stream.mergeAll(
-        cursors.map((cursor) => Stream.fromIterableEffectRepeat(cursor.pull(deliver))),
+      return Stream.flatMap(
+        Stream.concat(Stream.fromIterable([...cursors]), added),
+        (cursor) => Stream.fromIterableEffectRepeat(cursor.pull(deliver)),
         { concurrency: "unbounded", bufferSize: 1 }
       )
     })

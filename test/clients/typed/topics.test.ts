@@ -135,6 +135,25 @@ describe.concurrent("a topic", () => {
       expect(yield* Effect.flip(read(topic, "wrong", 1, { from: { offset: -1 } }))).toMatchObject({ _tag: "Refused" })
     }).pipe(onTestBroker))
 
+  it("reads a partition from its start that was added while the group was stopped", ({ expect }) =>
+    Effect.gen(function* () {
+      const topic = yield* Client.topic("grown", Schema.Int, { partitions: 1 })
+      yield* topic.publish(0)
+      expect(yield* read(topic, "a", 1)).toEqual([0])
+      const inside = yield* TypedTopic.open("grown", Schema.Int)
+      const following = yield* Effect.forkChild(Stream.runCollect(Stream.take(inside.subscribe("inside"), 2)))
+      const kafka = new Kafka({ brokers: [(yield* TestBroker).kafka], logLevel: logLevel.NOTHING })
+      yield* Effect.promise(async () => {
+        const [admin, producer] = [kafka.admin(), kafka.producer()]
+        await admin.createPartitions({ topicPartitions: [{ topic: "grown", count: 2 }] })
+        await producer.connect()
+        await producer.send({ topic: "grown", messages: [{ partition: 1, value: "1" }] })
+        await Promise.all([admin.disconnect(), producer.disconnect()])
+      })
+      expect(yield* read(topic, "a", 1, { from: "latest" })).toEqual([1])
+      expect((yield* Fiber.join(following)).map(({ value }) => value)).toEqual([0, 1])
+    }).pipe(onTestBroker))
+
   it("fails at a record that does not decode, and leaves it to a newer worker", ({ expect }) =>
     Effect.gen(function* () {
       const before = yield* Client.topic("events", Schema.Literal("created"))

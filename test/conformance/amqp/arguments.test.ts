@@ -10,7 +10,7 @@ import { send, texts } from "./Rules.js"
 import { transacted } from "./Transacted.js"
 
 describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
-  const { api, connection, log, open } = adminWorld()
+  const { api, connection, open } = adminWorld()
   const declare = async (name: string, fields: object = {}) => {
     const channel = await open()
     await channel.assertQueue(name, { arguments: fields })
@@ -167,10 +167,13 @@ describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
       expect((await heard(7)).join("")).toBe("abcdefg")
     })
 
-    it("warn when its topic gets partitions that it does not read", async () => {
-      await declare("grown", stream)
-      await api("PATCH", "topics/grown", { partitions: 2 })
-      await until(() => log.some((line) => line.includes("only the first partition")), "the log says so")
+    it("refuse partitions that its consumers would not read", async () => {
+      await api("POST", "topics", { name: "adopted", partitions: 1 })
+      for (const name of ["grown", "adopted"]) {
+        await declare(name, stream)
+        const answer = await api("PATCH", `topics/${name}`, { partitions: 2 })
+        expect([answer.status, JSON.stringify(answer.body)]).toEqual([400, expect.stringContaining("AMQP stream")])
+      }
     })
   })
 })

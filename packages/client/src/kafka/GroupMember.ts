@@ -202,10 +202,20 @@ export class GroupMember {
       throw error
     })
     const isFirst = this.topicId === "" && from !== "earliest"
-    const starts = isFirst ? await startOffsets(cluster, topic, from) : []
+    const starts = new Map(isFirst ? await startOffsets(cluster, topic, from) : [])
+    if (isFirst && from === "latest") await this.dropAddedPartitions(starts, topicId)
     if (this.session !== session || topicId === this.topicId) return
     this.topicId = topicId
-    this.starts = new Map(starts)
+    this.starts = starts
+  }
+
+  /** A partition that was added while the group was stopped has only records that are new to the group, so it is read from its start. */
+  private async dropAddedPartitions(starts: Map<number, number>, topicId: string): Promise<void> {
+    const { groupId, topic } = this.options
+    const stored = await this.kafka.withAdmin((admin) => storedOffsets(admin, { groupId, topic, topicId }))
+    const known = [...stored].flatMap(([partition, offset]) => (offset === undefined ? [] : partition))
+    const last = known.reduce((highest, partition) => Math.max(highest, partition), -1)
+    if (last >= 0) for (const partition of starts.keys()) if (partition > last) starts.delete(partition)
   }
 
   /** False if the session has ended, as it does when the topic has another id. */

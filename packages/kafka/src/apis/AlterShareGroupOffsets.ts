@@ -12,7 +12,7 @@ import type { OffsetCommit } from "../groups/Group.js"
 import { failed, succeeded } from "../admin/Administration.js"
 import { logged } from "../requests/logged.js"
 import { idleShareGroup, notStored, topicOutcome } from "../shares/idleShareGroup.js"
-import { fenceShares } from "../groups/shareStore.js"
+import { fenceShares, resetShare } from "../groups/shareStore.js"
 import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
@@ -52,7 +52,7 @@ export const alterShareGroupOffsets = apiWith(table, auditChanges, ({ groupId, t
       if (topic === undefined || outcome !== succeeded) return outcome
       if (partition < 0 || partition >= topic.partitions) return noPartition
       if (offset < 0) return negative
-      const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: commitTimeMs(topic, agreedNowMs()) }
+      const committed = { ...resetShare(group, topic, offset), leaderEpoch: -1, committedMs: commitTimeMs(topic, agreedNowMs()) }
       commits.push({ topic: topicName, partition, committed })
       return succeeded
     }

@@ -17,7 +17,7 @@ import { heldKeys } from "./core/GroupState.js"
 import { topicsOf } from "./core/PartitionKey.js"
 import { removeGroup, type PendingGroupOffsets } from "./removeGroup.js"
 import { LagReader, type GroupProgress, type PartitionProgress } from "./lag/LagReader.js"
-import { fenceShares } from "./shareStore.js"
+import { fenceShares, resetShare } from "./shareStore.js"
 import { TimestampSearch } from "../records/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitStamp } from "./core/GroupOffsets.js"
@@ -213,7 +213,11 @@ export class GroupOperations {
           const offset = group?.offsets.get(name, partition)?.offset ?? -1
           if (target.to === "shift" && offset < 0) continue
           const change = yield* this.locate(topic, partition, offset < 0 ? null : offset, target, pause)
-          const committed = { offset: change.newOffset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, agreedNowMs()) }
+          const state =
+            group?.modern?.type === "share"
+              ? resetShare(group, topic, change.newOffset)
+              : { offset: change.newOffset, metadata: "" }
+          const committed = { ...state, leaderEpoch: -1, ...commitStamp(topic, agreedNowMs()) }
           changes.push(change)
           commits.push({ topic: name, partition, committed })
         }

@@ -9,12 +9,13 @@ import { systemTime } from "@effectmq/runtime/clock/Time"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { commitTimeMs, type OffsetPlace } from "./core/GroupOffsets.js"
 import type { Group, OffsetCommit } from "./Group.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import type { Coordinators } from "./Coordinators.js"
-import { decodeShare, encodeShare, tokenOf } from "./core/shareText.js"
+import { decodeShare, encodeShare, firstPartitionsOf, tokenOf, withFirstPartitions } from "./core/shareText.js"
 
 export interface ShareHome {
   readonly groups: Coordinators
@@ -66,6 +67,10 @@ export const fenceShares = (group: Group, places: ReadonlyArray<OffsetPlace>): v
   for (const place of places) setToken(group, place, "")
 }
 
+/** The offset and the metadata to store when an operator resets a partition. */
+export const resetShare = (group: Group, topic: Topic, offset: number) =>
+  withFirstPartitions({ offset, metadata: "" }, firstPartitionsOf(group.offsets.topics().get(topic.name)) ?? topic.partitions)
+
 const find = ({ groups, topics }: ShareHome, place: Place) => {
   const topic = topics.latest({ name: place.topic, topicId: place.topicId })
   if (!groups.has(place.groupId) || topic === undefined) return "unavailable"
@@ -73,12 +78,20 @@ const find = ({ groups, topics }: ShareHome, place: Place) => {
   if (group?.modern?.type !== "share") return "noGroup"
   const stored = group.offsets.get(place.topic, place.partition)
   const token = tokensByGroup.get(group.modern)?.get(keyOf(place)) ?? (stored && tokenOf(stored))
+  // The leader's metadata may be newer than the coordinator's.
+  const firstPartitions =
+    firstPartitionsOf(group.offsets.topics().get(place.topic)) ?? Math.max(topic.partitions, place.partition + 1)
   const commitOf = (text: ReturnType<typeof encodeShare>): OffsetCommit => ({
     topic: place.topic,
     partition: place.partition,
-    committed: { ...text, leaderEpoch: place.leaderEpoch, committedMs: commitTimeMs(topic, agreedNowMs()) }
+    committed: {
+      ...withFirstPartitions(text, firstPartitions),
+      leaderEpoch: place.leaderEpoch,
+      committedMs: commitTimeMs(topic, agreedNowMs())
+    }
   })
-  return { group, stored, token, isCurrent: stored !== undefined && token === place.token, commitOf }
+  const isAdded = place.partition >= firstPartitions
+  return { group, stored, token, isAdded, isCurrent: stored !== undefined && token === place.token, commitOf }
 }
 
 export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<LoadedShare> =>
@@ -93,9 +106,10 @@ export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<L
     groups.whenWritten(call.groupId, () => {
       const found = find(home, call)
       if (typeof found === "string") return answer(found)
-      const { commitOf, group, stored, token } = found
+      const { commitOf, group, isAdded, stored, token } = found
       if (token !== call.token) return answer("fenced")
-      const state = stored === undefined ? { end: call.firstOffset, runs: [] } : decodeShare(stored)
+      // `share.auto.offset.reset` is for a new subscription. All records of an added partition are newer than that.
+      const state = stored === undefined ? { end: isAdded ? 0 : call.firstOffset, runs: [] } : decodeShare(stored)
       if (isCurrent) return answer({ isCurrent, state })
       const commits = [commitOf(encodeShare(call.token, state))]
       if (stored === undefined && !groups.hasRoomFor(group, commits)) {

@@ -20,6 +20,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { engineProblemOf } from "@effectmq/storage/topics/TopicShard"
+import { hasStream } from "@effectmq/metadata/core/placement/withStreams"
 import * as Effect from "effect/Effect"
 import { awaitsCleanup, cleanupPendingSetting, type SourceLayout } from "../definitions/core/copyMarks.js"
 
@@ -84,12 +85,14 @@ export const createOwnTopic = (tenant: string, name: string, connector: string, 
 export const adaptCopy = (copy: Topic, source: SourceLayout) =>
   Effect.gen(function* () {
     const { cleanup } = source
+    const metadata = yield* Metadata
     const problem = cleanup && engineProblemOf(yield* ShardEngines, copy.engine, { ...copy, cleanup })
     yield* changeTopic(copy.tenant, copy.name, (topic) => {
       const setsCleanup = cleanup !== undefined && awaitsCleanup(topic)
-      if (topic.topicId !== copy.topicId || (!setsCleanup && topic.partitions >= source.partitions)) return undefined
+      const partitions = hasStream(metadata.image(), topic) ? topic.partitions : Math.max(topic.partitions, source.partitions)
+      if (topic.topicId !== copy.topicId || (!setsCleanup && partitions === topic.partitions)) return undefined
       return {
-        partitions: Math.max(topic.partitions, source.partitions),
+        partitions,
         ...(setsCleanup && { settings: settingsWithout(topic, cleanupPendingSetting) }),
         ...(setsCleanup && problem === undefined && topic.cleanup === "delete" && { cleanup })
       }

@@ -1,9 +1,10 @@
 /**
  * A share group's state in one partition, as a committed offset: the offset is the first unsettled one, and the metadata is
  *
- *     <token> <end> <gap>.<length>.<deliveries> ...
+ *     <token> <end>:<partitions> <gap>.<length>.<deliveries> ...
  *
  * with numbers in base 36: `end` counts from the offset, each gap from the run before. Empty metadata says that nothing is settled above.
+ * `partitions` is the number that the topic had when the group began to read it. Release 0.10.0 ignores that part, and does not write it.
  */
 import type { LeasesState } from "@effectmq/queues/core/Leases"
 import type { CommittedOffset } from "./GroupRecords.js"
@@ -25,6 +26,22 @@ export const encodeShare = (token: string, { end, runs }: LeasesState, character
     at = to
   }
   return { offset, metadata: `${token} ${(end - offset).toString(36)}${text}` }
+}
+
+export const withFirstPartitions = ({ metadata, offset }: Stored, count: number): Stored => ({
+  offset,
+  metadata: (metadata || " 0").replace(/^\S* \w+/, `$&:${count.toString(36)}`)
+})
+
+/** The number of partitions that a topic had when the group began to read it, by the group's states in it. Undefined if there are none. */
+export const firstPartitionsOf = (storedByPartition: ReadonlyMap<number, Stored> | undefined): number | undefined => {
+  let count: number | undefined
+  for (const [partition, { metadata }] of storedByPartition ?? []) {
+    const noted = /^\S* \w+:(\w+)/.exec(metadata)
+    if (noted !== null) return Number.parseInt(noted[1], 36)
+    count = Math.max(count ?? 0, partition + 1)
+  }
+  return count
 }
 
 export const tokenOf = ({ metadata }: Stored): string => metadata.split(" ", 1)[0] ?? ""

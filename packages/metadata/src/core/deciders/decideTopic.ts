@@ -34,7 +34,7 @@ import {
   resized
 } from "../placement/TopicReplicas.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
-import { withStreams } from "../placement/withStreams.js"
+import { hasStream, withStreams } from "../placement/withStreams.js"
 
 const checkSettings = (settings: TopicConfig["settings"] = []) => {
   if (settings.length > limits.settingsPerTopicMax) {
@@ -171,6 +171,9 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _pas
     return refuse(new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions cannot be removed` }))
   }
   const added = config.partitions - topic.partitions
+  // A mirror has to follow its source.
+  if (added > 0 && command.mirrorId === undefined && hasStream(image, topic))
+    return refuse(new InvalidTopic({ name, reason: "it is an AMQP stream, whose consumers read a single partition" }))
   const placed = place(image, command, { first: topic.partitions, count: added, replicas: config.replicas }, configured)
   if ("_tag" in placed) return refuse(placed)
   const owners = topic.owners && [...topic.owners, ...placed.owners]

@@ -39,6 +39,13 @@ export const topicMadeFor = (image: Image, tenant: string, definition: AmqpDefin
   return topic !== undefined && streamOfTopic(topic) === definition.name ? topic : undefined
 }
 
+/** Whether AMQP clients use the topic as a stream. */
+export const hasStream = (image: Image, topic: Topic): boolean => {
+  if (streamOfTopic(topic) !== undefined) return true
+  const stored = image.amqpByKey.get(nameKey(topic.tenant, `queue/${topic.name}`))
+  return stored?.kind === "queue" && namesStreamType(stored)
+}
+
 /** A queue with the name of a topic may be a stream. */
 const queueOf = (image: Image, topic: Topic) => {
   const stored = image.amqpByKey.get(nameKey(topic.tenant, `queue/${streamOfTopic(topic) ?? topic.name}`))
