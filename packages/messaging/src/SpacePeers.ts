@@ -8,6 +8,7 @@ import type { RemoteMembers } from "./subscribers/RemoteMembers.js"
 import type { Message } from "./messages/Message.js"
 import type { Acknowledger, PendingPublish } from "./routing/Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
+import type { KeyFilters } from "./topics/core/KeyFilterTree.js"
 import type { LogEntry } from "./subscribers/Subscriber.js"
 
 /** The will of a client, as another group publishes it. */
@@ -18,6 +19,23 @@ export interface KeptWill {
   /** Whose it is. */
   readonly user?: string | undefined
   readonly external?: ExternalIdentity | undefined
+}
+
+/** The event that says that a client is gone. Its publisher adds the time to the JSON. */
+export interface LastEvent {
+  /** The number of the client's connection, which follows the clock. */
+  readonly connection: number
+  readonly topic: string
+  readonly json: string
+}
+
+/** Has other shard groups report this group's clients as gone if this group is lost. */
+export interface ClientPresence {
+  connected(clientId: string, event: LastEvent): void
+  /** This group has reported the end itself. `isLate`: the client may have connected to another group before that. */
+  ended(clientId: string, connection: number, isLate: boolean): void
+  /** The end of an earlier connection was reported after the client had connected to this group. */
+  onReported: (clientId: string) => void
 }
 
 /** `isRefused`: the message is over a limit of its owner. */
@@ -49,6 +67,9 @@ export interface SpacePeers {
   readonly retained: RetainedOwners | undefined
   /** Undefined if the cluster has no other group. */
   readonly sharedMembers: RemoteMembers | undefined
+  readonly lastEvents: ClientPresence
+  /** The filters of the other groups, for messages with a routing key. */
+  readonly keyFilters: ReadonlyArray<KeyFilters>
   /** Calls back once the other groups have the messages that were published so far, or are offline. */
   whenForwarded(callback: () => void): void
   /** Whether another group is behind in this group's log. */

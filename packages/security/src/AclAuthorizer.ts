@@ -8,6 +8,7 @@ import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
+import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { aclOf, type Image, userOf } from "@effectmq/metadata/core/image/Image"
@@ -82,6 +83,7 @@ class AclPermissions implements Permissions {
   private plain: DecisionCache | undefined
   private retained: DecisionCache | undefined
   private names: DecisionCache | undefined
+  private dotted: DecisionCache | undefined
 
   constructor(
     private readonly shared: Shared,
@@ -102,6 +104,24 @@ class AclPermissions implements Permissions {
     }
     if (!allowed) this.shared.deniedPublishes.value += 1
     return allowed
+  }
+
+  deniesAsKey(topic: string): boolean {
+    if (!topic.includes(".")) return false
+    this.follow()
+    if (this.superuser || this.rules.length === 0) return false
+    this.dotted ??= this.newCache()
+    let allowed = this.dotted.get(topic)
+    if (allowed === undefined) {
+      const { rule } = judgePublish(this.rules, topicOfKey(topic), false, true)
+      const own = judgePublish(this.rules, topic, false, true).rule
+      const first = this.rules.find((one) => one.rule === rule || one.rule === own)?.rule
+      allowed = first === own || first?.effect !== "deny"
+      this.dotted.set(topic, allowed)
+      if (!allowed) this.denied("publish", topic, rule)
+    }
+    if (!allowed) this.shared.deniedPublishes.value += 1
+    return !allowed
   }
 
   subscribe(filter: string): boolean {
@@ -254,6 +274,7 @@ class AclPermissions implements Permissions {
     this.plain = undefined
     this.retained = undefined
     this.names = undefined
+    this.dotted = undefined
   }
 
   private newCache(): DecisionCache {

@@ -78,6 +78,11 @@ export interface Permissions {
   writesSomeTopic?(): boolean
   /** Whether the client may do what no rule decides. Absent: true. */
   allowsByDefault?(): boolean
+  /**
+   * The MQTT topics `a.b` and `a/b` have the same routing key, and reach the same queues. This tells whether a deny rule for the form with
+   * slashes comes before every rule for the topic itself. Absent: false.
+   */
+  deniesAsKey?(topic: string): boolean
   /** Whether the client may publish to every topic that the filter matches. Absent: false. */
   publishesAll?(filter: string): boolean
   /** The permissions for MQTT's packets with this quality of service. Absent: it makes no difference. */

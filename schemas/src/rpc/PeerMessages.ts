@@ -18,6 +18,7 @@ const Int = Schema.Number
 const Text = Schema.String
 const optional = Schema.optional
 const Flag = optional(Schema.Boolean)
+const Connection = Schema.Tuple([Text, Int])
 const Offsets = Schema.Array(Int)
 
 export const RouteChange = Schema.Tuple([Text, Int])
@@ -96,6 +97,19 @@ export const PeerMessage = orLaterKinds(
       isOnlyCopy: Flag,
       /** Always true. Without this, release 0.10.0 does not take the timestamp of a will for the number of its connection. */
       namesConnections: Flag
+    }),
+    /** Changes of the host's clients whose events a rule reads. Each entry begins with a client id and the number of its connection. */
+    kind("lastEvents", {
+      tenant: Text,
+      /** The caller drops what it keeps of these connections. */
+      ended: optional(Schema.Array(Connection)),
+      /** The caller drops what it keeps of these clients' earlier connections in other groups. */
+      connected: optional(Schema.Array(Connection)),
+      /** The end of these connections was published late. If such a client is connected to the caller, that says so again. */
+      reported: optional(Schema.Array(Connection)),
+      /** The topic and the JSON that the caller publishes if the host is lost. `isOnlyCopy` is as in `wills`. */
+      kept: optional(Schema.Array(Schema.Tuple([Text, Int, Text, Text]))),
+      isOnlyCopy: Flag
     }),
     /** `isWhole` marks a part of the whole table, which ends with `whole`. */
     kind("routes", { tenant: Text, number: optional(Int), isWhole: Flag, changes: Schema.Array(RouteChange) }),

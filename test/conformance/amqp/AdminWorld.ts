@@ -33,5 +33,6 @@ export const adminWorld = () => {
     for (const connection of connections) await connection.close().catch(() => undefined)
     await broker?.stop()
   })
-  return { api, connection, open, log, mqttUrl: () => `mqtt://127.0.0.1:${broker.port}` }
+  const amqpUrl = () => `amqp://guest:guest@127.0.0.1:${port}`
+  return { amqpUrl, api, connection, open, log, mqttUrl: () => `mqtt://127.0.0.1:${broker.port}` }
 }

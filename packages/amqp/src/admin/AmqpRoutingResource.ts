@@ -139,7 +139,7 @@ export const handlers = [
       host.topology,
       exchange,
       routed,
-      topic === undefined ? { rights: onward.rights } : { counts: countsFor(topic) }
+      topic === undefined ? { rights: onward.rights } : { counts: countsFor(host.topology, topic) }
     )
     const routing: AmqpRouting = {
       refusal,

@@ -8,6 +8,7 @@ import type { Publisher } from "@effectmq/queues/Queue"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import type { TopicRights } from "../routing/Route.js"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { SharedTopics } from "../hosts/VirtualHosts.js"
 import type { ReportDrop } from "../messages/DroppedMessages.js"
@@ -29,7 +30,8 @@ class Share implements Publisher {
   constructor(
     private readonly owner: MirrorTopics,
     readonly message: AmqpMessage,
-    readonly publisher: Publisher | undefined
+    readonly publisher: Publisher | undefined,
+    readonly rights: TopicRights | undefined
   ) {}
 
   settled(_: number, isAccepted: boolean): void {
@@ -61,10 +63,10 @@ export class MirrorTopics implements TopicsWay {
   }
 
   /** A message that has to wait counts as routed, because its subscribers are not known yet. */
-  share(message: AmqpMessage, publisher?: Publisher): number {
+  share(message: AmqpMessage, publisher?: Publisher, rights?: TopicRights): number {
     this.load.givenCount++
-    if (this.waiting.length === 0 && this.chooseWay()) return this.send(new Share(this, message, publisher))
-    this.waiting.push(new Share(this, message.compact(), publisher))
+    if (this.waiting.length === 0 && this.chooseWay()) return this.send(new Share(this, message, publisher, rights))
+    this.waiting.push(new Share(this, message.compact(), publisher, rights))
     this.ports.pressure.add(waitingBytesOf(message))
     this.ports.pressure.touch()
     this.retryLater()
@@ -99,7 +101,7 @@ export class MirrorTopics implements TopicsWay {
 
   private send(share: Share): number {
     this.inFlight.add(share)
-    return (this.way as TopicsWay).share(share.message, share)
+    return (this.way as TopicsWay).share(share.message, share, share.rights)
   }
 
   private *sendWaiting(): Generator<void> {

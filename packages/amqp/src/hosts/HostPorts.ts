@@ -79,7 +79,7 @@ export interface HostPorts extends RouterPorts {
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
   /** Whether that client may still bind to `amq.topic` with the key. Absent: all may. */
-  readonly mayBind?: ((binder: Binder, binding: Binding) => boolean) | undefined
+  readonly mayBind?: ((binder: Binder, binding: Binding, topic?: string) => boolean) | undefined
   readonly binders?: BinderCatchUp | undefined
   /** A binding has stopped routing, because `mayBind` refuses all its binders. */
   readonly onSuspended: (binding: Binding) => void

@@ -15,6 +15,8 @@ export interface Topology {
   queue(name: string): Queue | undefined
   /** Of a binding of `amq.topic`: those who made it have lost the right to its topics. */
   isSuspended?(binding: Binding): boolean
+  /** Whether one of the users who made a binding of `amq.topic` may subscribe to this topic. */
+  mayRead?(binding: Binding, topic: string): boolean
   /** Calls back whenever a queue or an exchange has been removed. */
   onRemoval?(listener: () => void): void
 }
@@ -22,7 +24,7 @@ export interface Topology {
 /** Whose message it is. */
 export interface TopicRights {
   writeTopic(exchange: string, routingKey: string): boolean
-  /** May it write to the topic of this name, as a Kafka client would? */
+  /** May it write to the topic of this name, as a Kafka or MQTT client would? */
   writeStream?(topic: string): boolean
   /** Of a topic that was created for its stream: false if a rule denies it in particular. */
   writeOwnStream?(topic: string): boolean

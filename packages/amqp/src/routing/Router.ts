@@ -29,7 +29,7 @@ export interface PublisherRights extends TopicRights {
 
 export interface RouterPorts {
   /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it, and tells `publisher` in any case. */
-  readonly share: (message: AmqpMessage, publisher?: Publisher) => number
+  readonly share: (message: AmqpMessage, publisher?: Publisher, rights?: TopicRights) => number
   /** Gives the message to the exchange after that time. `deniedKeys`: those of its keys under which it may not enter `amq.topic`. */
   readonly delay: (
     exchange: string,
@@ -144,8 +144,8 @@ export class Router {
     tag: number
   ): number {
     const allowed = route.hasForeignTopic === true ? writable(route, rights) : route
-    if (allowed === route) return this.deliver(message, route, publisher, tag)
-    this.deliver(message, allowed, undefined, 0)
+    if (allowed === route) return this.deliver(message, route, publisher, tag, rights)
+    this.deliver(message, allowed, undefined, 0, rights)
     publisher?.settled(tag, false, true)
     return route.queues.length
   }
@@ -225,7 +225,8 @@ export class Router {
         if (!mustWait) return undefined
         return () => {
           if (isFull()) return false
-          if (ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false) ports.share(message)
+          if (ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false)
+            ports.share(message, undefined, ports.anybody)
           return true
         }
       }
@@ -307,7 +308,7 @@ export class Router {
     let count = queues.length + reached.size
     if (shares) {
       reached.add("topics")
-      const shared = this.ports.share(message, watchTopics(progress, all))
+      const shared = this.ports.share(message, watchTopics(progress, all), this.ports.anybody)
       if (shared === 0) reached.delete("topics")
       count += shared
     }
@@ -316,13 +317,20 @@ export class Router {
     return count
   }
 
-  /** Puts a message into the queues of a route. Answers as `publish` does. */
-  deliver(message: AmqpMessage, route: Route, publisher: Publisher | undefined, tag: number): number {
+  /** Puts a message into the queues of a route. Answers as `publish` does. `rights` are those of its publisher, if that is known. */
+  deliver(
+    message: AmqpMessage,
+    route: Route,
+    publisher: Publisher | undefined,
+    tag: number,
+    rights = this.ports.anybody
+  ): number {
     const { queues } = route
     const { length } = queues
     work.units += (workUnits.enqueue + (message.bodySize >> 10)) * length
-    if (route.isShared && message.persistent && publisher !== undefined) return this.deliverShared(message, route, publisher, tag)
-    const shared = route.isShared ? this.ports.share(message) : 0
+    if (route.isShared && message.persistent && publisher !== undefined)
+      return this.deliverShared(message, route, publisher, tag, rights)
+    const shared = route.isShared ? this.ports.share(message, undefined, rights) : 0
     if (length === 1) {
       ;(queues[0] as Queue).publish(message, publisher, tag)
       return 1
@@ -339,10 +347,16 @@ export class Router {
   }
 
   /** The confirm waits for subscribers of other protocols and nodes too. */
-  private deliverShared(message: AmqpMessage, { queues }: Route, publisher: Publisher, tag: number): number {
+  private deliverShared(
+    message: AmqpMessage,
+    { queues }: Route,
+    publisher: Publisher,
+    tag: number,
+    rights: TopicRights | undefined
+  ): number {
     // Held up by one until it is known that anybody takes it.
     const all = new Gathering(queues.length + 2, publisher, tag)
-    const count = this.ports.share(message, all) + queues.length
+    const count = this.ports.share(message, all, rights) + queues.length
     for (const queue of queues) queue.publish(message, all, 0)
     if (count > 0) all.settled(0, true)
     return count

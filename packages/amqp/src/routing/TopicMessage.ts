@@ -12,8 +12,12 @@ import { readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { fromHeaders, toHeaders } from "../messages/PropertyHeaders.js"
 import { as091 } from "../messages/Formats.js"
 
-/** The header in which RabbitMQ has MQTT's Response Topic. */
+/** The header in which RabbitMQ has MQTT's Response Topic, as a routing key. */
 const replyTopicHeader = "x-reply-to-topic"
+
+/** A message that came from MQTT still has the topic in `reply-to`, with its dots. */
+const responseTopicOf = (key: string, replyTo: string | undefined): string =>
+  replyTo?.includes("/") === true && keyOfTopic(replyTo) === key ? replyTo : topicOfKey(key)
 
 /** undefined: its key is no topic that one may publish to. `target` says where publishes to a topic go. */
 export const toTopicMessage = (
@@ -28,7 +32,9 @@ export const toTopicMessage = (
   const { bodyEnd, bodyStart, bytes, expirationMs, persistent, publishedAtMs, properties: encoded } = as091(message)
   const given = readProperties(encoded)
   const replyTopic = given.headers?.get(replyTopicHeader)
-  const headers = toHeaders(replyTopic?.type === "S" ? { ...given, replyTo: replyTopic.value } : given)
+  const headers = toHeaders(
+    replyTopic?.type === "S" ? { ...given, replyTo: responseTopicOf(replyTopic.value, given.replyTo) } : given
+  )
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, bytes.subarray(bodyStart, bodyEnd))
   const shared = new Message(
     topic,
@@ -49,7 +55,8 @@ export const toTopicMessage = (
 
 export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
   const given = message.properties
-  const replyTopic = given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: given.responseTopic }]
+  const replyTopic =
+    given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: keyOfTopic(given.responseTopic) }]
   const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
   const persistent = message.qos > 0
   const properties = writeProperties({

@@ -9,6 +9,10 @@ import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/de
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/StreamBinding"
+import { topicsOfKey } from "@effectmq/messaging/routing/core/topicsOfKey"
+import { keyPrefix } from "@effectmq/messaging/topics/core/TopicFilter"
+import type { KeyFilters } from "@effectmq/messaging/topics/core/KeyFilterTree"
+import { Gathering } from "@effectmq/queues/publishing/Gathering"
 import { hasStandIn, reachesOnlyStandIns } from "@effectmq/messaging/space/StandIn"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -25,6 +29,7 @@ import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { Route } from "../exchanges/Exchange.js"
+import type { TopicRights } from "../routing/Route.js"
 import { sharedExchange, filterOfKey, keyOfTopic, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { type KeepFor, QueueHandover } from "./QueueHandover.js"
@@ -70,7 +75,7 @@ class Joined implements SharedTopics {
     isFull: () => this.space.isBroadcastQueueFull,
     lacksSubscribers: (routingKey: string): boolean => {
       const topic = hasStandIn(this.space) ? this.rewritten(topicOfKey(routingKey)) : undefined
-      return topic !== undefined && reachesOnlyStandIns(this.space, topic, this)
+      return topic !== undefined && reachesOnlyStandIns(this.space, topic, this) && !this.hasDottedFilter(topic)
     },
     takeCongested: () => this.space.streams.takeCongested(self)
   }
@@ -110,7 +115,7 @@ class Joined implements SharedTopics {
     return this.space.publishTopic(topic, undefined)
   }
 
-  share(message: AmqpMessage, publisher?: Publisher): number {
+  share(message: AmqpMessage, publisher?: Publisher, rights?: TopicRights): number {
     const verdict = this.isTaking ? undefined : this.space.rules.judge(topicOfKey(message.routingKey))
     const shared =
       verdict === undefined || verdict.refusal !== undefined ? undefined : toTopicMessage(message, self, () => verdict.topic)
@@ -121,10 +126,33 @@ class Joined implements SharedTopics {
       this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
       return 1
     }
+    const mayRespell = this.hasDottedFilter(shared.topic) && shared.topic === topicOfKey(message.routingKey)
+    const topics = mayRespell
+      ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic) !== false)
+      : undefined
+    if (topics === undefined) return this.publish(shared, waits ? publisher : undefined)
+    const all = waits ? new Gathering(topics.length, publisher, 0) : undefined
+    return topics.reduce((count, topic) => count + this.publish(toTopicMessage(message, self, () => topic) ?? shared, all), 0)
+  }
+
+  /** Returns the number of receivers outside AMQP. */
+  private publish(shared: Message, publisher: Publisher | undefined): number {
     this.load.givenCount++
     const { streams } = this.space.routes.routeWithCrowd(shared.topic)
     const own = streams.filter(({ taker }) => taker === this).length
-    return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
+    return Math.max(0, this.space.publish(shared, publisher && acknowledgerOf(publisher)) - own)
+  }
+
+  private keyFilters(): ReadonlyArray<KeyFilters> {
+    const { peers, routes } = this.space
+    return [routes.keyFilters, ...(peers?.keyFilters ?? [])]
+  }
+
+  private hasDottedFilter(topic: string): boolean {
+    const { peers, routes } = this.space
+    if (routes.keyFilters.dottedFiltersOf(topic).length > 0) return true
+    if (peers !== undefined) for (const filters of peers.keyFilters) if (filters.dottedFiltersOf(topic).length > 0) return true
+    return false
   }
 
   whenRouted(callback: () => void): void {
@@ -174,11 +202,12 @@ class Joined implements SharedTopics {
     else this.countsByFilter.set(filter, after)
     if (before > 0 && after > 0) return
     const { routes } = this.space
-    const binding: StreamBinding = { topic: `${self}/${filter}`, filter, taker: this }
+    const binding: StreamBinding = { topic: `${self}/${filter}`, filter, isByKey: true, taker: this }
     if (change === 1) routes.bindStream(binding)
     else routes.unbindStream(binding)
     // To other nodes the exchange is a persistent subscriber.
     routes.watcher?.subscribed(filter, true, change)
+    if (filter !== "#") routes.watcher?.subscribed(keyPrefix + filter, true, change)
   }
 
   expectBindings(host: VirtualHost, areExpected: boolean): void {

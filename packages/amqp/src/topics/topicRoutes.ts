@@ -8,8 +8,8 @@ import type { Diverted } from "@effectmq/schemas/state/DelayedState"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { Exchange, Route } from "../exchanges/Exchange.js"
-import { type Admission, admitsQueue, findRoute } from "../routing/Route.js"
-import { sharedExchange, filterOfKey } from "@effectmq/schemas/RoutingKey"
+import { type Admission, admitsQueue, findRoute, type Topology } from "../routing/Route.js"
+import { sharedExchange, filterOfKey, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { RoutedMessage } from "../routing/RoutedMessage.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { deniedKey, fullQueue, valuesOf } from "./WaitingMessage.js"
@@ -59,7 +59,7 @@ export const queuesOfDiverted = (
 
 /**
  * The right to a binding was checked on its filter. Its key matches more than that: `a.b.#` the topic `a/b.c`, and `#` those below `$`.
- * For such topics only the bindings count whose filter matches too.
+ * A topic with a dot therefore needs a right of its own, and a first wildcard matches no topic below `$` [MQTT-4.7.2-1].
  */
 export const routeOfTopic = (
   host: VirtualHost,
@@ -72,11 +72,15 @@ export const routeOfTopic = (
   if (isPlain && admission === undefined) return host.route(exchange, message, message.routingKey)
   return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {
     admission,
-    counts: isPlain ? undefined : countsFor(topic)
+    counts: isPlain ? undefined : countsFor(host.topology, topic)
   })
 }
 
 export const countsFor =
-  (topic: string) =>
-  ({ routingKey }: Binding): boolean =>
-    matchesFilter(filterOfKey(routingKey), topic)
+  (topology: Topology, topic: string) =>
+  (binding: Binding): boolean => {
+    const filter = filterOfKey(binding.routingKey)
+    return (
+      matchesFilter(filter, topic) || (matchesFilter(filter, topicOfKey(topic)) && topology.mayRead?.(binding, topic) !== false)
+    )
+  }

@@ -1,6 +1,7 @@
 /**
  * A binding of `amq.topic` is a subscription of those who made it: it routes nothing while the ACL forbids its topics to all of them.
  */
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { type AuthorizerService, deniesName, deniesTopic, mayUseName } from "@effectmq/security/Authorizer"
@@ -10,6 +11,7 @@ import type { Binder, Binding } from "../exchanges/Binding.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 
 const bindersMax = 4
+const topicVerdictsBytes = 256
 /** No key is longer, so no rule can fill a longer id into one that it allows. */
 const clientIdLengthMax = 256
 
@@ -26,12 +28,13 @@ export const boundAgain = ({ binders: before, ...known }: Binding, { binders: ad
   return { ...known, binders: [...added, ...others].slice(0, bindersMax) }
 }
 
-export type MayBind = (binder: Binder, binding: Binding) => boolean
+/** With `topic`, it checks that one topic in place of the filter of the binding's key. */
+export type MayBind = (binder: Binder, binding: Binding, topic?: string) => boolean
 
 /** The rights of users who have left bindings or delayed messages behind. */
 export const absentRights = (authorizer: AuthorizerService, tenant: string) => ({
-  mayBind: (binder: Binder, { destination, destinationKind, routingKey }: Binding): boolean => {
-    const filter = filterOfKey(routingKey)
+  mayBind: (binder: Binder, { destination, destinationKind, routingKey }: Binding, topic?: string): boolean => {
+    const filter = topic ?? filterOfKey(routingKey)
     return isStillAllowed(
       authorizer,
       { ...binder, tenant, user: binder.user },
@@ -58,6 +61,7 @@ export const absentRights = (authorizer: AuthorizerService, tenant: string) => (
 /** A binding is judged when a message first comes to it, and again after each change of rights. */
 export class Suspensions {
   private verdicts = new WeakMap<ReadonlyArray<Binder>, boolean>()
+  private readonly verdictsByTopic = new Cache<string, WeakMap<ReadonlyArray<Binder>, boolean>>({ bytesMax: 8 * 1024 * 1024 })
   /** Outlives the verdicts, so that a suspension is reported once. */
   private readonly reported = new WeakSet<ReadonlyArray<Binder>>()
 
@@ -83,7 +87,22 @@ export class Suspensions {
     return isSuspended
   }
 
+  /** For a topic that the key matches and its filter does not. */
+  mayRead(binding: Binding, topic: string): boolean {
+    const { binders } = binding
+    if (binders === undefined) return true
+    const verdicts = this.verdictsByTopic.get(topic) ?? new WeakMap<ReadonlyArray<Binder>, boolean>()
+    let mayRead = verdicts.get(binders)
+    if (mayRead === undefined) {
+      work.units += workUnits.method * binders.length
+      mayRead = binders.some((binder) => this.mayBind(binder, binding, topic))
+      this.verdictsByTopic.set(topic, verdicts.set(binders, mayRead), topic.length + topicVerdictsBytes)
+    }
+    return mayRead
+  }
+
   forget(): void {
+    this.verdictsByTopic.clear()
     this.verdicts = new WeakMap()
   }
 }

@@ -136,6 +136,10 @@ export class Topology implements Routes {
     return this.suspensions?.has(binding) === true
   }
 
+  mayRead(binding: Binding, topic: string): boolean {
+    return this.suspensions?.mayRead(binding, topic) !== false
+  }
+
   /** Rights may have changed. */
   reviewRights(): void {
     this.suspensions?.forget()

@@ -82,6 +82,8 @@ export class PeerGroup {
   private isContinuing = false
   /** Identifies its activation, or the first in a series of planned moves. */
   private start: string | undefined
+  /** The activation that sent the latest welcome. */
+  welcomedStart: string | undefined
   /** Where it says that it stands in this group's logs. */
   positionsOf: (tenant: string) => ReadonlyArray<number> | undefined = () => undefined
   private readonly marked = new Set<TenantMessages>()

@@ -135,6 +135,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.isOwnOffline = isOwnOffline
     const jobsOf = ({ groupId }: PeerGroup) => Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest))
     runInSteps("messaging.peer-groups", oneAfterAnother(lost.flatMap(jobsOf)))
+    for (const { groupId } of lost) for (const { lastEvents } of this.tenants()) lastEvents.publish(groupId, isLowest)
     this.willPlacement.follow(known)
     this.announcements.confirmed()
     this.look()
@@ -173,7 +174,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const link of this.outbound) link.close("this group is offline")
     for (const group of this.groupsById.values()) {
       this.unsync(group)
-      for (const { wills } of this.tenants()) wills.forget(group.groupId)
+      for (const { lastEvents, wills } of this.tenants()) {
+        wills.forget(group.groupId)
+        lastEvents.forget(group.groupId)
+      }
     }
     this.barrier.release()
   }
@@ -334,8 +338,8 @@ export class PeerGroups implements TenantHost, RouterMember {
   private flush(): void {
     const { changedWills, groupsById } = this
     this.isMarked = false
-    for (const { wills } of changedWills) {
-      for (const [groupId, word] of wills.take()) {
+    for (const { lastEvents, wills } of changedWills) {
+      for (const [groupId, word] of [...wills.take(), ...lastEvents.take()]) {
         if (groupId === everyGroup) for (const { host } of groupsById.values()) host?.tell(word)
         else groupsById.get(groupId)?.host?.tell(word)
       }

@@ -6,7 +6,8 @@ import { groupKey } from "../routing/core/GroupNodes.js"
 import { exclusivePrefix, groupPrefix, OwnRoutes, storedKind } from "./core/OwnRoutes.js"
 import { filterOfGroup, kindsOf, type PeerTable, type SharedInterest, type TableListener } from "./core/PeerTable.js"
 import type { Route } from "../routing/core/Route.js"
-import { isNodeFigure } from "../topics/core/TopicFilter.js"
+import { isNodeFigure, keyPrefix } from "../topics/core/TopicFilter.js"
+import type { KeyFilters } from "../topics/core/KeyFilterTree.js"
 import type { Message } from "../messages/Message.js"
 import { wasReceived } from "../messages/MessageRecord.js"
 import type { Acknowledger, PendingPublish } from "../routing/Publish.js"
@@ -21,6 +22,7 @@ import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./forwarding/PeerInbox.js"
 import { type PeerMatch, PeerRoute, type RouteContext } from "./routes/PeerRoute.js"
 import type { PeerStore } from "./PeerStore.js"
+import { LastEvents } from "./wills/LastEvents.js"
 import { PeerWills } from "./wills/PeerWills.js"
 import { SharedChoice, type Turns } from "./forwarding/SharedChoice.js"
 import { membersElsewhere, SharedPeers } from "./forwarding/SharedPeers.js"
@@ -50,7 +52,9 @@ const signatureLengthMax = 2048
 export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly own: OwnRoutes
   readonly wills: PeerWills
+  readonly lastEvents: LastEvents
   readonly logName: LogName
+  readonly keyFilters: ReadonlyArray<KeyFilters>
   readonly groupId: number
   private readonly offline: OfflineFilters
   private readonly sharedPeers: SharedPeers
@@ -76,13 +80,12 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.groupId = peers.groupId
     this.logName = new LogName(space.tenant, store, space.log.ends())
     this.own = new OwnRoutes(() => peers.markRoutes(this))
-    this.wills = new PeerWills(
-      space,
-      (clientId) => peers.willKeeperOf(space.tenant, clientId),
-      () => peers.markWills(this),
-      store.wills
-    )
+    const keeperOf = (clientId: string) => peers.willKeeperOf(space.tenant, clientId)
+    const markWills = () => peers.markWills(this)
+    this.wills = new PeerWills(space, keeperOf, markWills, store.wills)
+    this.lastEvents = new LastEvents(space, keeperOf, markWills)
     this.offline = new OfflineFilters(space, store, table, peers.barrier, () => this.sharedPeers?.changed())
+    this.keyFilters = [table, this.offline.table].flatMap((one) => one.keyFiltersBeside(this.groupId))
     this.sharedPeers = new SharedPeers({
       groupId: this.groupId,
       forwarders: this.forwarders,
@@ -138,6 +141,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const { groupId } = group
     this.offline.remove(groupId)
     this.wills.forget(groupId)
+    this.lastEvents.forget(groupId)
     this.wills.handedBack(groupId)
     this.forwarders.delete(groupId)
     this.store.setPosition(groupId, undefined)
@@ -162,7 +166,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
 
   /** No group has a route or a will in the tenant, and nothing is being sent or written. */
   get isIdle(): boolean {
-    const isEmpty = this.own.isEmpty && this.table.size === 0 && this.wills.isEmpty && this.retainedWriteCount === 0
+    const hasNoWills = this.wills.isEmpty && this.lastEvents.isEmpty
+    const isEmpty = this.own.isEmpty && this.table.size === 0 && hasNoWills && this.retainedWriteCount === 0
     return (
       isEmpty && this.space.shared.isSettled && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
     )
@@ -292,6 +297,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   changed(filter: string, groupId: number, kinds: number): void {
     if (groupId === this.groupId) return
     this.space.routes.changed(filterOfGroup(filter) ?? filter)
+    if (filter.startsWith(keyPrefix)) this.space.routes.keysChanged()
     if (filter.startsWith(groupPrefix)) {
       this.sharedPeers.changed(filter.slice(groupPrefix.length))
       this.space.shared.changed(filter.slice(groupPrefix.length))
@@ -330,6 +336,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const shared: Array<SharedInterest> = []
     for (const one of offline.table.size === 0 ? [table] : [table, offline.table]) {
       one.match(topic, (interest) => add(interest.source.groupId, kindsOf(interest)))
+      one.matchKey(topic, (interest) => add(interest.source.groupId, kindsOf(interest)))
       one.matchShared(topic, (subscription) => shared.push(subscription))
     }
     const isGuess = offline.unknown.size > 0 && !isNodeFigure(topic)

@@ -5,7 +5,7 @@
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
-import { FilterTree } from "../topics/core/FilterTree.js"
+import { KeyFilterTree } from "../topics/core/KeyFilterTree.js"
 import type { MessageSource, MessageView } from "../Interceptor.js"
 
 export interface Destination {
@@ -20,7 +20,7 @@ export class DestinationIndex<A> {
   private readonly byTopic = new Map<string, A>()
   private readonly byExchange = new Map<string, A>()
   /** Filters that are destinations, and the filters of topics that are. */
-  private readonly filters = new FilterTree<ReadonlyArray<A>>()
+  private readonly filters = new KeyFilterTree<ReadonlyArray<A>>()
   private readonly byMqttTopic = new Cache<string, ReadonlyArray<A>>({ bytesMax: 4 * 1024 * 1024 })
 
   constructor(
@@ -71,12 +71,18 @@ export class DestinationIndex<A> {
     return (message) => [...own, ...this.ofMqttTopic(message.topic).filter((one) => this.destinationOf(one).target === "filter")]
   }
 
+  /** A routing key also leads to the topics that keep some of its dots. */
+  private ofKey(plainTopic: string): ReadonlyArray<A> {
+    const dotted = this.filters.dottedFiltersOf(plainTopic).flatMap((filter) => this.filters.get(filter) ?? none)
+    return [...this.ofMqttTopic(plainTopic), ...dotted]
+  }
+
   private ofAmqp(message: MessageView): ReadonlyArray<A> {
     const { exchanges = [], skipsSubscribers = false, topics = [] } = message.reach() ?? {}
     const found = new Set([
       ...exchanges.flatMap((name) => this.byExchange.get(name) ?? []),
       ...topics.flatMap((name) => this.byTopic.get(name) ?? []),
-      ...(!skipsSubscribers && exchanges.includes(sharedExchange) ? this.ofMqttTopic(message.topic) : [])
+      ...(!skipsSubscribers && exchanges.includes(sharedExchange) ? this.ofKey(message.topic) : [])
     ])
     return [...found]
   }

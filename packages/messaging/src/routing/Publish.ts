@@ -25,6 +25,8 @@ export interface PublishedWill {
 
 /** Is notified once per publish, when the broker has taken the message over and the publisher may be acknowledged. */
 export interface Acknowledger {
+  /** At QoS 0 too, `acknowledged` waits for the bound topics, queues and rules. */
+  readonly awaitsStores?: boolean
   /** Present only if the message is a will. */
   readonly publishedWill?: PublishedWill | undefined
   /**
@@ -96,6 +98,10 @@ export class PendingPublish implements LogEntry {
   /** A will has no publisher who could be told of a refusal. */
   get isWill(): boolean {
     return this.acknowledger?.publishedWill !== undefined
+  }
+
+  get awaitsStores(): boolean {
+    return this.message.qos > 0 || this.acknowledger?.awaitsStores === true
   }
 
   get waitedMs(): number {

@@ -86,9 +86,8 @@ export class PublishWrites {
       if (order === undefined) this.append(publish)
       else order.push(publish)
     }
-    const waits = message.qos > 0
     if (message.retain) this.storeRetained(publish)
-    if (waits) publish.waiting += route.streams.length
+    if (publish.awaitsStores) publish.waiting += route.streams.length
     if (route.streams.length > 0 && this.heldCopies.isHolding(message.publisher)) {
       this.heldCopies.hold(message.publisher, () => this.appendCopies(publish))()
     } else this.appendCopies(publish)
@@ -102,7 +101,7 @@ export class PublishWrites {
 
   private appendCopies(publish: PendingPublish): void {
     const { message, route } = publish
-    for (const binding of route.streams) this.streams.append(binding, message, message.qos > 0 ? publish : undefined)
+    for (const binding of route.streams) this.streams.append(binding, message, publish.awaitsStores ? publish : undefined)
   }
 
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)

@@ -378,7 +378,7 @@ export class TenantTable {
       yield* Effect.onError(restoreSessions(context, registry, opened, this.restoreParked), () => uncount)
       if (this.isClosed) yield* uncount
       const { nodeName, softwareVersion: version } = options
-      const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs)
+      const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs, registry)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {
         registry.events = sysIntervalMs === 0 ? noClientEvents : sys
         if (sysIntervalMs === 0) sys.clear()

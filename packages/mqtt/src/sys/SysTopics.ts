@@ -22,6 +22,8 @@ import { Message } from "@effectmq/messaging/messages/Message"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import type { ClientEvents, ConnectFacts, DisconnectReason } from "../sessions/core/ClientEvents.js"
 import type { Session } from "../sessions/core/Session.js"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { ClusterPresence, type PresenceSessions } from "./ClusterPresence.js"
 import { LoadAverages, loadPeriods } from "./core/LoadAverages.js"
 import {
   alarmEvent,
@@ -55,6 +57,7 @@ const description = "EffectMQ broker"
 
 export class SysTopics implements ClientEvents {
   private readonly node: string
+  private readonly presence: ClusterPresence | undefined
   private readonly textsByTopic = new Map<string, string>()
   private readonly peaks = new Map<GaugeName | CountName, number>()
   private readonly loadsByFigure = new Map<CountName, LoadAverages>(
@@ -64,9 +67,14 @@ export class SysTopics implements ClientEvents {
   constructor(
     private readonly space: TenantSpace,
     private readonly options: SysTopicsOptions,
-    private readonly nowMs: () => number
+    private readonly nowMs: () => number,
+    sessions: PresenceSessions
   ) {
     this.node = `$SYS/brokers/${levelOfClientId(options.nodeName)}`
+    const topicOf = (clientId: string) => this.topicOf(clientId, "disconnected")
+    const repeat = (session: Session) => this.tell(session, "connected", connectedEvent(session, {}, nowMs()))
+    this.presence = space.peers && new ClusterPresence(space, space.peers, sessions, topicOf, repeat)
+    this.followRules()
   }
 
   /** Publishes all figures. `meters` as `Meters.snapshot()` gives them; empty where the tenant may not see them. */
@@ -74,6 +82,7 @@ export class SysTopics implements ClientEvents {
     const nowMs = this.nowMs()
     const { version, nodeName } = this.options
     const uptimeMs = Math.floor(this.options.uptimeMs())
+    this.followRules()
     this.lookAtPeaks(figures)
     for (const [figure, load] of this.loadsByFigure) {
       const count = figures[figure]
@@ -102,10 +111,12 @@ export class SysTopics implements ClientEvents {
 
   connected(session: Session, facts: ConnectFacts): void {
     if (this.watched) this.tell(session, "connected", connectedEvent(session, facts, this.nowMs()))
+    this.presence?.connected(session)
   }
 
   disconnected(session: Session, reason: DisconnectReason): void {
-    if (this.watched) this.tell(session, "disconnected", disconnectedEvent(session, reason, this.nowMs()))
+    const json = () => disconnectedEvent(session, reason, this.nowMs())
+    if (this.presence?.disconnected(session, json) !== true && this.watched) this.tell(session, "disconnected", json())
   }
 
   subscribed(session: Session, filter: string): void {
@@ -127,7 +138,15 @@ export class SysTopics implements ClientEvents {
   }
 
   private tell(session: Session, event: string, json: string): void {
-    this.send(`${this.node}/clients/${levelOfClientId(session.clientId)}/${event}`, json)
+    this.send(this.topicOf(session.clientId, event), json)
+  }
+
+  private topicOf(clientId: string, event: string): string {
+    return `${this.node}/clients/${levelOfClientId(clientId)}/${event}`
+  }
+
+  private followRules(): void {
+    if (this.presence !== undefined) runInSteps("mqtt.presence", this.presence.followRules())
   }
 
   private lookAtPeaks(figures: SysFigures): void {

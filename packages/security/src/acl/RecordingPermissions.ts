@@ -62,6 +62,10 @@ export class RecordingPermissions implements Permissions {
     return this.inner.allowsByDefault?.() ?? true
   }
 
+  deniesAsKey(topic: string): boolean {
+    return this.inner.deniesAsKey?.(topic) ?? false
+  }
+
   publishesAll(filter: string): boolean {
     return this.inner.publishesAll?.(filter) ?? false
   }

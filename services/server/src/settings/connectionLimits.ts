@@ -2,7 +2,7 @@
  * The limits of a node's connections, from its settings.
  */
 import * as Protocols from "@effectmq/admin/Protocols"
-import { defaultMemoryBytesMax } from "@effectmq/network/budgets/MemoryBudget"
+import { defaultMemoryBytesMax } from "@effectmq/network/budgets/AccountPool"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 
 /** The size is left to the process's memory budget, unless the operator has set it or has raised a protocol's limits above it. */

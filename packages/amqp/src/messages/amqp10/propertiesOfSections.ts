@@ -3,7 +3,6 @@
  */
 import type { Properties } from "../../codec/ContentHeader.js"
 import { type Field, text } from "../../codec/FieldTable.js"
-import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { parseAddress } from "./Address.js"
 import { Property, type Sections } from "../../codec/amqp10/Sections.js"
 import { integerOf, lookUp, textOf, type Value } from "../../codec/amqp10/Value.js"
@@ -57,7 +56,7 @@ class Headers {
     const address = given === undefined ? undefined : parseAddress(given)
     if (address?.kind === "queue") return short(address.queue)
     if (address?.kind === "exchange" && address.exchange === "amq.topic" && address.routingKey !== undefined)
-      this.set(replyTopicHeader, text(topicOfKey(address.routingKey)))
+      this.set(replyTopicHeader, text(address.routingKey))
     return short(given)
   }
 }

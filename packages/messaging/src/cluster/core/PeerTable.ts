@@ -3,7 +3,9 @@
  *
  * A filter that one group reported costs its key and one reference: the interests of a source are shared by all its filters.
  */
-import { FilterTree } from "../../topics/core/FilterTree.js"
+import { type KeyFilters, KeyFilterTree } from "../../topics/core/KeyFilterTree.js"
+import { isNodeFigure, keyPrefix } from "../../topics/core/TopicFilter.js"
+import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { exclusivePrefix, groupPrefix, storedKind } from "./OwnRoutes.js"
 
 export interface Interest {
@@ -66,8 +68,8 @@ const replaced = (interests: ReadonlyArray<Interest>, source: RouteSource, kinds
 
 export class PeerTable {
   readonly listeners = new Set<TableListener>()
-  private readonly filters = new FilterTree<Interests>()
-  private readonly sharedByFilter = new FilterTree<Map<string, SharedInterest>>()
+  private readonly filters = new KeyFilterTree<Interests>()
+  private readonly sharedByFilter = new KeyFilterTree<Map<string, SharedInterest>>()
 
   get size(): number {
     return this.filters.size
@@ -85,6 +87,22 @@ export class PeerTable {
   match(topic: string, visit: (interest: Interest) => void): void {
     if (topic.startsWith(groupPrefix)) return
     this.filters.match(topic, (interests) => ("source" in interests ? visit(interests) : interests.forEach(visit)))
+  }
+
+  /** Visits the interests in the binding keys that match the routing key of a topic with a dot. */
+  matchKey(topic: string, visit: (interest: Interest) => void): void {
+    if (topic.includes(".") && !isNodeFigure(topic)) this.match(keyPrefix + topicOfKey(topic), visit)
+  }
+
+  /** The filters of other groups than `groupId` that take messages with a routing key. */
+  keyFiltersBeside(groupId: number): ReadonlyArray<KeyFilters> {
+    const isWanted = (filter: string): boolean =>
+      listOf(this.filters.get(filter)).some((one) => one.source.groupId !== groupId && kindsOf(one) !== 0)
+    const plain: KeyFilters = {
+      dottedFiltersOf: (topic) => this.filters.dottedFiltersOf(topic),
+      filtersOf: (topic) => this.filters.filtersOf(topic).filter(isWanted)
+    }
+    return [plain, this.sharedByFilter]
   }
 
   matchShared(topic: string, visit: (shared: SharedInterest) => void): void {

@@ -137,7 +137,10 @@ export class InboundLink implements NodeLinkHandler {
       ...(wasLost ? { wasLost } : {}),
       ...(delayedMs > 0 ? { delayedMs } : {})
     })
-    for (const { wills } of peers.tenants()) this.sendAll(wills.whole(groupId))
+    for (const { lastEvents, wills } of peers.tenants()) {
+      this.sendAll(wills.whole(groupId))
+      if (!lastEvents.isEmpty) this.sendAll(lastEvents.whole(groupId))
+    }
     feed.add(this)
   }
 

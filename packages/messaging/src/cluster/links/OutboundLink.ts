@@ -80,6 +80,8 @@ export class OutboundLink implements NodeLinkHandler {
         return peers.withTenant(message.tenant, ({ wills }) =>
           wills.learn(group.groupId, message.changes, message.isOnlyCopy === true)
         )
+      case "lastEvents":
+        return peers.withTenant(message.tenant, ({ lastEvents }) => lastEvents.learn(group.groupId, message))
       default:
         return
     }
@@ -121,7 +123,14 @@ export class OutboundLink implements NodeLinkHandler {
     this.welcome = message
     if (message.lineage === undefined) peers.router.activated(group.groupId, message.start)
     if (message.wasLost === true) peers.outage.noticed(message.delayedMs)
-    for (const { wills } of peers.tenants()) wills.forget(group.groupId)
+    // A group can restart without going offline. Only a planned move keeps its clients.
+    const hasLostClients = message.lineage === undefined && message.start !== group.welcomedStart
+    group.welcomedStart = message.start
+    for (const { lastEvents, wills } of peers.tenants()) {
+      wills.forget(group.groupId)
+      if (hasLostClients) lastEvents.publish(group.groupId, true)
+      else lastEvents.forget(group.groupId)
+    }
     const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, message)
     group.welcomed(this.link, message, positionsOf)
     this.checkSynced()

@@ -5,6 +5,7 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 import { makeSlicesOf } from "../../scheduling/makeSlices.js"
 import { keeperAmong, type Peer } from "../BrokerNodes.js"
 import { type KnownGroup, willKeepersAmong } from "../KnownGroup.js"
+import { oneAfterAnother } from "../oneAfterAnother.js"
 import { noGroup, type PeerWills } from "./PeerWills.js"
 
 export class WillPlacement {
@@ -13,7 +14,7 @@ export class WillPlacement {
 
   constructor(
     time: Time,
-    private readonly tenants: () => Iterable<{ readonly wills: Pick<PeerWills, "rebalance"> }>
+    private readonly tenants: () => Iterable<Record<"wills" | "lastEvents", Pick<PeerWills, "rebalance">>>
   ) {
     this.slices = makeSlicesOf("messaging.peer-groups", time)
   }
@@ -22,8 +23,8 @@ export class WillPlacement {
     const keepers = willKeepersAmong(known)
     if (JSON.stringify(keepers) === JSON.stringify(this.keepers)) return
     this.keepers = keepers
-    for (const { wills } of this.tenants()) {
-      const steps = wills.rebalance()
+    for (const { lastEvents, wills } of this.tenants()) {
+      const steps = oneAfterAnother([wills.rebalance(), lastEvents.rebalance()])
       this.slices.run({ step: () => this.keepers === keepers && steps.next().done !== true })
     }
   }

@@ -10,7 +10,8 @@ import { Crowd } from "./Crowd.js"
 import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "./CrowdedFilter.js"
 import type { Match, Subscriber, Subscription } from "../../subscribers/Subscriber.js"
 import type { SharedGroup } from "../../subscribers/SharedGroup.js"
-import { FilterTree } from "../../topics/core/FilterTree.js"
+import { type KeyFilters, KeyFilterTree } from "../../topics/core/KeyFilterTree.js"
+import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { isLogged, isStored, matchOf, mergeMatch } from "../../subscribers/Match.js"
 import type { PeerMatches, Route } from "./Route.js"
 import type { StreamBinding } from "./StreamBinding.js"
@@ -47,7 +48,7 @@ const matchBytes = 80
 const emptyRoutesMax = 4096
 
 export class RouteTable {
-  private readonly filters = new FilterTree<Entry>()
+  private readonly filters = new KeyFilterTree<Entry>()
   private readonly routes = new Cache<string, Route>(cacheLimits)
   /** The one that was asked for last, until anything changes: messages of one topic come in runs. */
   private recent: Route | undefined = undefined
@@ -57,6 +58,12 @@ export class RouteTable {
   private count = 0
   private filterLengthSum = 0
   private sysFilters = 0
+  private keyBindingCount = 0
+  /** The filters that take messages with a routing key. The bindings of AMQP do not, because their exchange has routed those already. */
+  readonly keyFilters: KeyFilters = {
+    dottedFiltersOf: (topic) => this.filters.dottedFiltersOf(topic),
+    filtersOf: (topic) => this.filters.filtersOf(topic).filter((filter) => !hasOnlyKeyBindings(this.filters.get(filter)))
+  }
   private crowdedFilters = 0
   private lastCrowdKey = 0
   private epoch = 0
@@ -205,6 +212,7 @@ export class RouteTable {
   bindStream(binding: StreamBinding): void {
     const entry = this.entryFor(binding.filter)
     entry.streams ??= new Map()
+    if (!entry.streams.has(binding.topic)) this.countKeyBinding(binding, 1)
     entry.streams.set(binding.topic, binding)
     this.changed(binding.filter)
   }
@@ -213,8 +221,30 @@ export class RouteTable {
     const entry = this.filters.get(binding.filter)
     if (entry?.streams?.delete(binding.topic) !== true) return
     if (entry.streams.size === 0) entry.streams = undefined
+    this.countKeyBinding(binding, -1)
     this.changed(binding.filter)
     this.drop(binding.filter, entry)
+  }
+
+  private countKeyBinding({ isByKey }: StreamBinding, by: 1 | -1): void {
+    if (isByKey !== true) return
+    this.keyBindingCount += by
+    this.keysChanged()
+  }
+
+  /** A binding key has come or gone, so the routes of topics with a dot are found anew. */
+  keysChanged(): void {
+    this.recent = undefined
+    this.versions.keysChanged()
+  }
+
+  /** Adds the bindings that match the topic only by its routing key. */
+  private withKeyBindings(topic: string, streams: ReadonlyArray<StreamBinding>): ReadonlyArray<StreamBinding> {
+    const all = new Set(streams)
+    this.filters.match(topicOfKey(topic), (entry) => {
+      for (const binding of entry.streams?.values() ?? none) if (binding.isByKey === true) all.add(binding)
+    })
+    return [...all]
   }
 
   /** Forgets what is cached: a subscriber became durable, or stopped being so. */
@@ -346,6 +376,7 @@ export class RouteTable {
       if (entry.groups !== undefined) groups = [...groups, ...entry.groups.values()]
       if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
     }
+    if (this.keyBindingCount > 0 && topic.includes(".")) streams = this.withKeyBindings(topic, streams)
     const loggedCount = matches.reduce((count, match) => count + (isLogged(match) ? 1 : 0), 0)
     const bucket = bucketOf(topic)
     return {
@@ -373,6 +404,10 @@ export const emptyRoute: Route = new RouteTable(1).route("")
 
 const subscriptionOf = (entry: Entry, subscriber: Subscriber): Subscription | undefined =>
   entry.single === subscriber ? entry.singleSubscription : entry.subscribers?.get(subscriber)
+
+const hasOnlyKeyBindings = (entry: Entry | undefined): boolean =>
+  (entry?.single ?? entry?.subscribers ?? entry?.groups) === undefined &&
+  [...(entry?.streams?.values() ?? none)].every(({ isByKey }) => isByKey === true)
 
 /** Wildcards in the first level do not match `$SYS` [MQTT-4.7.2-1]. */
 const isSysFilter = (filter: string): boolean => filter.startsWith("$SYS/")

@@ -30,6 +30,8 @@ export interface MessageTaker {
 export interface StreamBinding {
   readonly topic: string
   readonly filter: string
+  /** The filter stands for a binding key of AMQP, so it also matches topics that have a dot in place of a slash. */
+  readonly isByKey?: boolean
   /** Where another protocol takes the messages into what it stores itself: `topic` is then only a name for it. */
   readonly taker?: MessageTaker
 }

@@ -112,6 +112,21 @@ export class FilterTree<V> {
     for (const [level, child] of node.children ?? []) yield* this.entriesBelow(child, `${prefix}${level}/`)
   }
 
+  /** The filters that match a topic name which does not begin with `$`. It is slower than `match`. */
+  filtersOf(topic: string): Array<string> {
+    const filters = this.exact.has(topic) ? [topic] : []
+    const levels = topic.split("/")
+    const visit = (node: Node<V> | undefined, prefix: string, index: number): void => {
+      if (node === undefined) return
+      if (node.hash !== undefined) filters.push(`${prefix}#`)
+      if (index === levels.length) return void (node.value !== undefined && filters.push(prefix.slice(0, -1)))
+      visit(node.plus, `${prefix}+/`, index + 1)
+      visit(node.children?.get(levels[index]), `${prefix}${levels[index]}/`, index + 1)
+    }
+    visit(this.root, "", 0)
+    return filters
+  }
+
   /** Calls `visit` with the value of every filter that matches the topic name. */
   match(topic: string, visit: (value: V) => void): void {
     const exact = this.exact.get(topic)

@@ -20,7 +20,7 @@ export interface Publisher {
   readonly clientId?: string
   readonly user?: string | undefined
   /** Left out where they have been checked. */
-  readonly permissions?: { publish(topic: string, retain: boolean): boolean } | undefined
+  readonly permissions?: { publish(topic: string, retain: boolean): boolean; deniesAsKey?(topic: string): boolean } | undefined
 }
 
 export interface PublishVerdict {
@@ -52,7 +52,8 @@ export class PublishRules {
 
   judge(topic: string, { clientId = "", permissions, user }: Publisher = nobody, retain = false): PublishVerdict {
     const verdict = this.resolve(topic, clientId, user)
-    if (verdict.refusal !== undefined || permissions?.publish(verdict.topic, retain) !== false) return verdict
+    if (verdict.refusal !== undefined || permissions === undefined) return verdict
+    if (permissions.publish(verdict.topic, retain) && permissions.deniesAsKey?.(verdict.topic) !== true) return verdict
     return { ...verdict, refusal: "denied" }
   }
 

@@ -29,6 +29,9 @@ export const isBridgeState = (topic: string): boolean =>
 /** Each node publishes its own figures under the same names below `$SYS/`. They stay on that node. */
 export const isNodeFigure = (topic: string): boolean => topic.startsWith("$SYS/") && !isBridgeState(topic)
 
+/** A shard group announces the filter of a binding key a second time behind this prefix, to attract the topics with a dot that match the key. */
+export const keyPrefix = "$key/"
+
 /** Why the text is no topic name that a client may publish to, or undefined where it is one [MQTT-3.3.2-2], [MQTT-4.7.3-1]. */
 export const topicNameError = (topic: string, limits: TopicLimits): string | undefined => {
   if (topic.length === 0) return "a topic name must not be empty"

@@ -33,7 +33,7 @@ const commonOf = (session: Session) => ({
   connected_at: session.connectedAtMs
 })
 
-export const connectedEvent = (session: Session, facts: ConnectFacts, nowMs: number): string =>
+export const connectedEvent = (session: Session, facts: Partial<ConnectFacts>, nowMs: number): string =>
   JSON.stringify({
     ...commonOf(session),
     sockport: facts.localPort,
@@ -45,6 +45,9 @@ export const connectedEvent = (session: Session, facts: ConnectFacts, nowMs: num
 
 export const disconnectedEvent = (session: Session, reason: DisconnectReason, nowMs: number): string =>
   JSON.stringify({ ...commonOf(session), reason: reasonNames[reason], disconnected_at: nowMs, ts: nowMs })
+
+/** For a client whose node is lost. The node that publishes the event adds the time. */
+export const nodeDownEvent = (session: Session): string => JSON.stringify({ ...commonOf(session), reason: "node_down" })
 
 export const subscribedEvent = (session: Session, filter: string, nowMs: number): string => {
   const kept = session.subscriptions.get(filter)

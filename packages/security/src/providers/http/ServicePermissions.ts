@@ -96,6 +96,10 @@ export class ServicePermissions implements Permissions {
     return deniesTopic(this.own(this.decisions.usual), action, topic)
   }
 
+  deniesAsKey(topic: string): boolean {
+    return this.own(this.decisions.usual).deniesAsKey?.(topic) ?? false
+  }
+
   deniesName(action: Action, name: string): boolean {
     return deniesName(this.own(this.decisions.usual), action, name)
   }

@@ -304,7 +304,8 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
       return
     }
     will = { ...will, topic: verdict.topic }
-    if (!atQos(admission.permissions, will.qos).publish(will.topic, will.retain)) {
+    const permissions = atQos(admission.permissions, will.qos)
+    if (!permissions.publish(will.topic, will.retain) || permissions.deniesAsKey?.(will.topic) === true) {
       refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
       return
     }

@@ -1,0 +1,40 @@
+/**
+ * Chooses the MQTT topics of a message that has a routing key. The key `spBv1.0.mill` stands for `spBv1/0/mill` and for `spBv1.0/mill`.
+ *
+ * RabbitMQ gives such a message to the subscribers of both, always under the first name. A subscriber must get a topic that matches its filter
+ * [MQTT-3.3.2-3], so the name is taken from the filters. The message is published more than once only if no single name matches them all.
+ */
+import type { KeyFilters } from "../../topics/core/KeyFilterTree.js"
+import { matchesFilter } from "../../topics/core/TopicFilter.js"
+
+/** Bounds the work that subscribers can cause for one message. */
+const dottedFiltersMax = 64
+
+/** Joins the words as the filter's levels do. */
+const spelledAs = (filter: string, words: ReadonlyArray<string>): string => {
+  let at = 0
+  const levelsOf = (level: string): ReadonlyArray<string> =>
+    level === "#" ? words.slice(at) : [words.slice(at, (at += level.split(".").length)).join(".")]
+  return filter.split("/").flatMap(levelsOf).join("/")
+}
+
+/** `plainTopic` is the key with a slash for each dot. Returns undefined if that is the only topic. */
+export const topicsOfKey = (
+  plainTopic: string,
+  trees: ReadonlyArray<KeyFilters>,
+  mayPublish: (topic: string) => boolean
+): ReadonlyArray<string> | undefined => {
+  const dotted = new Set(trees.flatMap((tree) => tree.dottedFiltersOf(plainTopic)))
+  if (dotted.size === 0) return undefined
+  const words = plainTopic.split("/")
+  const topics: Array<string> = []
+  const isReached = (filter: string): boolean => topics.some((topic) => matchesFilter(filter, topic))
+  // A topic with more dots also suits the wider filters that have only its first dots.
+  const spelled = [...dotted].slice(0, dottedFiltersMax).map((filter) => ({ filter, dots: filter.split(".").length }))
+  for (const { filter } of spelled.sort((left, right) => right.dots - left.dots)) {
+    const topic = spelledAs(filter, words)
+    if (!isReached(filter) && mayPublish(topic)) topics.push(topic)
+  }
+  if (topics.length === 0) return undefined
+  return trees.every((tree) => tree.filtersOf(plainTopic).every(isReached)) ? topics : [plainTopic, ...topics]
+}
