@@ -1,7 +1,6 @@
 /**
  * What sessions do while the memory of the process is short.
  */
-import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { Budget, memoryStage, type MemoryStage } from "@effectmq/runtime/memory/MemoryBudget"
 import { afterAllocating, stopWatchingAllocations } from "@effectmq/runtime/memory/allocations"
@@ -9,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import type { ClientConnection } from "../src/connections/core/ClientConnection.js"
 import { inboundUseBytes } from "../src/sessions/core/UnreleasedCount.js"
-import { carriedMessageOf, messageOf } from "../src/handover/CarriedDeliveries.js"
+import { MessageSaver } from "../src/handover/CarriedMessages.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 
@@ -167,7 +166,8 @@ it("neither carries nor reports an unloaded message that its client acknowledges
   back.take()
   expect(back.ask({ cmd: "pubrec", messageId: sent.id })).toMatchObject([{ cmd: "pubrel", messageId: sent.id }])
   const deliveries = () => world.tenant.registry.get("reader")?.outbound.inOrder()
-  expect(deliveries()?.map((one) => messageOf(carriedMessageOf(one, new RecordBatchBuilder())))).toEqual([undefined])
+  const saver = new MessageSaver({ isFinalized: false, save: () => {} }, "default")
+  expect(deliveries()?.map((one) => saver.save(one).batch)).toEqual([""])
   expect(back.ask({ cmd: "pubcomp", messageId: sent.id })).toEqual([])
   expect(deliveries()).toEqual([])
   expect(onMessageEvent).not.toHaveBeenCalled()
