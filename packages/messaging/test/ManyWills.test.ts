@@ -129,7 +129,7 @@ const calling = (wills: PeerWills) => {
     isRestored: true,
     start: "keeper",
     namedTenants: [],
-    tenants: () => [{ wills }],
+    tenants: () => [{ wills, lastEvents: { isEmpty: true } }],
     uptimeMs: () => words.length,
     announcements: { number: 0, feedFor: () => ({ add() {}, remove() {} }) }
   }
