@@ -17,7 +17,8 @@ export const dynamicCertificates = ({ shows }: DynamicWorld): void => {
       "mqtt.tls.certFile": fixture("server.pem"),
       "mqtt.tls.keyFile": fixture("server.key.pem"),
       "mqtt.tls.caFile": fixture("authority.pem"),
-      "mqtt.tls.clientCertificate": "optional"
+      "mqtt.tls.clientCertificate": "optional",
+      "auth.certificateAuthorityDecides": true
     })
     try {
       const api = (method: string, path: string, body?: unknown) =>

@@ -3,7 +3,7 @@
  */
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import { connect, credentials } from "amqplib"
-import { connectAsync } from "mqtt"
+import { connect as connectMqtt } from "mqtt"
 import { type AccessKey, RemotingClient } from "../clients/rocketmq/RemotingClient.js"
 import { RawKafkaClient } from "./RawKafkaClient.js"
 import rhea from "rhea"
@@ -14,6 +14,8 @@ export interface Identity {
   readonly user?: string
   readonly password?: string
   readonly certificate?: { readonly cert: Buffer; readonly key: Buffer }
+  /** The client's side of SCRAM-SHA-256, for MQTT and Kafka. */
+  readonly scram?: { readonly first: string; answer(challenge: string): string } | undefined
 }
 
 export interface GuardedClient {
@@ -32,12 +34,21 @@ type LogIn = (port: number, identity: Identity, keyOf: KeyOf) => Promise<Guarded
 const nameOf = ({ tenant, user }: Identity) => (tenant === undefined ? user : `${tenant}:${user}`)
 
 const mqtt: LogIn = async (port, identity) => {
-  const { certificate, password = "" } = identity
+  const { certificate, password = "", scram } = identity
   const username = nameOf(identity)
+  const method = { authenticationMethod: "SCRAM-SHA-256" }
   const login = username === undefined ? {} : { username, password }
   const options = { ...certificate, ...login, rejectUnauthorized: false, reconnectPeriod: 0, protocolVersion: 5 as const }
-  const client = await connectAsync(`${certificate ? "mqtts" : "mqtt"}://127.0.0.1:${port}`, options, false)
-  client.on("error", () => undefined)
+  const properties = scram === undefined ? {} : { ...method, authenticationData: Buffer.from(scram.first) }
+  const client = connectMqtt(`${certificate ? "mqtts" : "mqtt"}://127.0.0.1:${port}`, { ...options, properties })
+  client.handleAuth = (packet, done) => {
+    const authenticationData = Buffer.from(scram?.answer(String(packet.properties?.authenticationData)) ?? "")
+    done(undefined, { cmd: "auth", reasonCode: 0x18, properties: { ...method, authenticationData } })
+  }
+  await new Promise((resolve, reject) => {
+    client.on("connect", resolve).on("error", reject)
+    client.on("close", () => reject(new Error("the connection was closed")))
+  })
   return {
     publish: (topic) => new Promise((resolve) => client.publish(topic, "x", { qos: 1 }, (error) => resolve(!error))),
     isClosed: () => !client.connected,
@@ -48,7 +59,11 @@ const mqtt: LogIn = async (port, identity) => {
 const kafka: LogIn = async (port, identity) => {
   const { certificate, password = "" } = identity
   const client = await RawKafkaClient.open(port, certificate !== undefined, certificate)
-  if (identity.user !== undefined) {
+  if (identity.scram !== undefined) {
+    await client.call("SaslHandshake", 1, { mechanism: "SCRAM-SHA-256" })
+    const { authBytes } = await client.call("SaslAuthenticate", 1, { authBytes: Buffer.from(identity.scram.first) })
+    await client.call("SaslAuthenticate", 1, { authBytes: Buffer.from(identity.scram.answer(String(authBytes))) })
+  } else if (identity.user !== undefined) {
     await client.call("SaslHandshake", 1, { mechanism: "PLAIN" })
     await client.call("SaslAuthenticate", 1, { authBytes: Buffer.from(`\0${nameOf(identity)}\0${password}`) })
   }

@@ -1,8 +1,7 @@
 /**
- * Every guard of the login against every protocol.
+ * Every guard of the login against every protocol. `identities.test.ts` has the ways to lose a right.
  */
 import { readFileSync } from "node:fs"
-import { fileURLToPath } from "node:url"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import { connect } from "amqplib"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
@@ -25,7 +24,6 @@ import { Wire } from "./amqp10/Wire.js"
 const commonName = "Shop, Inc."
 const files = makeCertificates(commonName)
 const certificate = { cert: readFileSync(files.clientCertFile), key: readFileSync(files.clientKeyFile) }
-const fixture = (name: string) => fileURLToPath(new URL(`../../packages/network/test/fixtures/${name}`, import.meta.url))
 afterAll(files.remove)
 
 /** A broker whose protocols all have these listener settings. */
@@ -99,6 +97,7 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
   const amqpAsAnn = async () => (await connect(`amqp://ann:secret@127.0.0.1:${portOf("amqp.tcp")}`)).on("error", () => undefined)
   beforeAll(async () => {
     await addUser("ann")
+    await addUser(commonName)
     await api("PUT", "tenants/shop", {})
   })
 
@@ -126,11 +125,6 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
   ])("a ban of %s holds for every protocol", async (ban, identity) => {
     await shutsOut(identity, () => api("PUT", `bans/${ban}`, {}))
     await api("DELETE", `bans/${ban}`)
-  })
-
-  it("a changed password and a deleted user hold for every protocol", async () => {
-    await shutsOut(await addUser("bob"), () => api("PUT", "users/bob", { password: "other" }))
-    await shutsOut({ user: "bob", password: "other" }, () => api("DELETE", "users/bob"))
   })
 
   describe.each(guardedProtocols)("%s", (protocol) => {
@@ -237,17 +231,6 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
     if (mqttFilter === undefined) await api("PATCH", `topics/${name}`, { mqttFilter: `${name}.eu/#` })
     expect(await ended).toMatchObject({ code: 403 })
     await connection.close()
-  })
-})
-
-describe.skipIf(isStandIn || isGuest).each([
-  ["revoked-none.crl.pem", "fulfilled"],
-  ["revoked.crl.pem", "rejected"]
-])("with the revocation list %s a login is %s", (list, status) => {
-  const { logIn } = world({ "tls.caFile": fixture("revoking-authority.pem"), "tls.crlFile": fixture(list) })
-  const revoked = { cert: readFileSync(fixture("revoked.pem")), key: readFileSync(fixture("revoked.key.pem")) }
-  it.each(guardedProtocols)("by %s", async (protocol) => {
-    expect(await Promise.allSettled([logIn(protocol, { certificate: revoked })])).toMatchObject([{ status }])
   })
 })
 

@@ -100,6 +100,7 @@ export const extended = [
   "test/conformance/guards.test.ts",
   "test/conformance/httpLogins.test.ts",
   "test/conformance/httpLoginsInCluster.test.ts",
+  "test/conformance/identities.test.ts",
   "test/conformance/kafka/administration.test.ts",
   "test/conformance/kafka/clients.test.ts",
   "test/conformance/kafka/cluster.test.ts",

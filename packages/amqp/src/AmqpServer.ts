@@ -156,7 +156,7 @@ const make = (given: AmqpServerOptions) =>
     const homes = { of: hosts.home }
     const { groups, relay } = yield* ClusterContext
 
-    const { login, onChange, relayed } = makeLogin(
+    const { login, onChange, relayed, userOfCertificate } = makeLogin(
       {
         ...ports,
         errors: yield* RecentErrors,
@@ -175,6 +175,7 @@ const make = (given: AmqpServerOptions) =>
     // Without getters: V8 would keep the object as a dictionary, and every message reads several of its fields.
     const context: Amqp10Context & { options: typeof options.current } = {
       isOpen: () => authenticator.open(),
+      userOfCertificate,
       options: options.current,
       counters,
       changes,

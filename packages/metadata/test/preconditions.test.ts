@@ -44,10 +44,10 @@ it("the leader places rules that were computed from the same image apart from ea
 
 it("the steps of a change of accounts see each other, and one refusal refuses all", () => {
   const steps = [
-    { _tag: "PutAcl", ...rule("r") },
+    { _tag: "PutAcl", ...rule("r", "bob") },
     { _tag: "DeleteUser", tenant, name: "ann" }
   ] as const
   const image = after(before, command("ChangeAccounts", { steps }))
-  expect([aclRulesOf(image, tenant), userOf(image, tenant, "ann")]).toEqual([[rule("r")], undefined])
+  expect([aclRulesOf(image, tenant), userOf(image, tenant, "ann")]).toEqual([[rule("r", "bob")], undefined])
   expect(refusal(before, command("ChangeAccounts", { steps: [...steps, steps[1]] }))._tag).toBe("UnknownUser")
 })

@@ -19,6 +19,14 @@ export interface Signature {
   isMadeWith(secret: string): boolean
 }
 
+/** A client certificate that a listener or a trusted proxy has verified. */
+export interface ClientCertificate {
+  /** Its parts are in the order of the certificate. It is empty if a proxy has verified the certificate. */
+  readonly subject: string
+  /** The subject alternative names, as `X509Certificate.subjectAltName` gives them. */
+  readonly alternativeNames?: string | undefined
+}
+
 export interface Credentials {
   readonly tenant: string
   readonly clientId: string
@@ -28,6 +36,8 @@ export interface Credentials {
   readonly signature?: Signature | undefined
   /** Common name of a verified client certificate. */
   readonly certificateCommonName: string | undefined
+  /** The other names of that certificate. */
+  readonly certificate?: ClientCertificate | undefined
   readonly address: string
   /** The listener that accepted the client: a protocol and a transport, such as `mqtt.tls`, or `admin`. */
   readonly listener?: string | undefined
@@ -48,6 +58,9 @@ export interface Credentials {
 export const passwordText = (password: Uint8Array): string =>
   isUtf8(password) ? Buffer.from(password).toString() : `\udc00${Buffer.from(password).toString("hex")}`
 
+/** Some clients send an empty password beside their certificate. */
+export const hasPassword = ({ password }: Pick<Credentials, "password">): boolean => password !== undefined && password.length > 0
+
 /** The identity of an authenticated client. */
 export interface Principal {
   readonly tenant: string
@@ -60,6 +73,8 @@ export interface Principal {
   readonly external?: ExternalIdentity | undefined
   /** The provider's own description of the client's rights. It lasts as long as the connection, and is not stored. */
   readonly grant?: string | undefined
+  /** How the client has connected. It is set if a provider that has not authenticated the client judges its rights, and is not stored. */
+  readonly origin?: { readonly listener: string; readonly commonName?: string | undefined } | undefined
 }
 
 /** The reason `bad-credentials` covers both an unknown user and a wrong password. `not-authorized` refuses a client that is known. */
@@ -128,6 +143,8 @@ export interface AuthenticatorService {
    * authenticator, and continues with the next one after `bad-credentials`.
    */
   readonly recognizes?: (credentials: Credentials) => boolean
+  /** The name under which a certificate asks to log in, whether or not it may. Undefined if certificates do not log clients in. */
+  readonly certificateUser?: (credentials: Pick<Credentials, "certificate" | "certificateCommonName">) => string | undefined
   /** The identity providers that are asked for clients of a listener. */
   readonly providersOf?: (listener: string) => ReadonlyArray<{ readonly name: string; readonly takes: "token" | "password" }>
   /**

@@ -18,6 +18,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { AuthenticationFailed, type Credentials } from "./Authenticator.js"
+import { withoutCertificate } from "./authentication/certificateUser.js"
 import type { FollowRights } from "./core/RightsChange.js"
 
 export interface TenancyService {
@@ -76,16 +77,11 @@ export const layer = (given: Options<TenancyOptions> = {}): Layer.Layer<Tenancy,
         },
         locate: (credentials) => {
           const image = metadata.image()
-          const { tenant, username, certificateCommonName } = credentials
+          const { tenant, username } = credentials
           const asked = askedBy(username)
           if (asked !== undefined && image.tenantsById.has(asked.tenant)) {
             const isElsewhere = asked.tenant !== tenant
-            return {
-              ...credentials,
-              tenant: asked.tenant,
-              username: asked.user,
-              certificateCommonName: isElsewhere ? undefined : certificateCommonName
-            }
+            return { ...credentials, tenant: asked.tenant, username: asked.user, ...(isElsewhere && withoutCertificate) }
           }
           if (!image.tenantsById.has(tenant)) return refuse(credentials)
           if (asked !== undefined && userOf(image, tenant, username as string) === undefined) return refuse(credentials)

@@ -178,15 +178,15 @@ describe("UsersAuthenticator", () => {
   )
 
   it.live("takes the common name of a certificate from when that is wanted, and then is open no more", () => {
-    const options = new LiveCell({ useCertificateCommonName: false })
+    const options = new LiveCell({ useCertificateCommonName: false, certificateAuthorityDecides: true })
     return inWorld(options, ({ authenticator }) =>
       Effect.gen(function* () {
         const certified = credentials(undefined, undefined, { certificateCommonName: "sensor-7" })
         expect((yield* authenticator.authenticate(certified)).user).toBeUndefined()
         expect(authenticator.open()).toBe(true)
-        options.set({ useCertificateCommonName: true })
+        options.set({ useCertificateCommonName: true, certificateAuthorityDecides: true })
         expect((yield* authenticator.authenticate(certified)).user).toBe("sensor-7")
-        options.set({ useCertificateCommonName: false })
+        options.set({ useCertificateCommonName: false, certificateAuthorityDecides: true })
         expect(authenticator.open()).toBe(false)
         expect(yield* Effect.flip(authenticator.authenticate(certified))).toMatchObject({ reason: "not-authorized" })
       })
@@ -195,7 +195,7 @@ describe("UsersAuthenticator", () => {
 
   it.live("takes the common name of a certificate, where that is wanted", () =>
     Effect.all([
-      inWorld({ useCertificateCommonName: true }, ({ authenticator, metadata }) =>
+      inWorld({ useCertificateCommonName: true, certificateAuthorityDecides: true }, ({ authenticator, metadata }) =>
         Effect.gen(function* () {
           const certified = credentials("mallory", "x", { certificateCommonName: "sensor-7" })
           expect(authenticator.open()).toBe(false)
@@ -215,6 +215,24 @@ describe("UsersAuthenticator", () => {
         (metadata) => addUser(metadata, "anna", "right")
       )
     ])
+  )
+
+  it.live("refuses a certificate without a user, also where anonymous clients may come, unless it brings a password", () =>
+    inWorld({ useCertificateCommonName: true, allowAnonymous: true }, ({ authenticator: { authenticate, holds }, metadata }) =>
+      Effect.gen(function* () {
+        yield* addUser(metadata, "anna", "right")
+        const certificate = { certificateCommonName: "meter" }
+        for (const given of [credentials(undefined, undefined, certificate), credentials("anna", "", certificate)])
+          expect(yield* outcome(authenticate(given))).toBe("not-authorized")
+        expect(yield* outcome(authenticate(credentials("anna", "right", certificate)))).toMatchObject({ user: "anna" })
+        metadata.putUser("meter")
+        const principal = yield* authenticate(credentials(undefined, undefined, certificate))
+        // The copy stands for a stored session, which has no proof of its login.
+        expect([holds?.(principal), holds?.({ ...principal })]).toEqual([true, true])
+        metadata.deleteUser("meter")
+        expect([holds?.(principal), holds?.({ ...principal })]).toEqual([false, false])
+      })
+    )
   )
 
   /** The outcomes of simultaneous logins, if only one password can be hashed and none may wait. */

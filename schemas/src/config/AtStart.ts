@@ -122,6 +122,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "each node decides by itself which identity providers it trusts",
     keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|http\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))
   },
+  {
+    reason: "it gives the certificates of this node's listeners their meaning",
+    keys: ["auth.certificateName", "auth.certificateAuthorityDecides"]
+  },
   { reason: "it is about the network that this node is in", keys: ["admin.signIn.plainHttp"] },
   { reason: "secrets are not stored in the cluster's metadata", keys: ["admin.token"] },
   {

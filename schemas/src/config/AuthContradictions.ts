@@ -73,6 +73,8 @@ export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName
     ? ["auth.http.userBody", "auth.http.topicBody"]
     : ["auth.http.vhostUrl", "auth.http.resourceUrl"]
   for (const key of foreign) if (isSet(key)) refuse(key, `auth.http.format to be ${isForRabbit ? "emqx" : "rabbitmq"}`)
+  if (!settings["auth.http.exempt"].every((name) => ["users", "token", "ldap"].includes(name)))
+    refuse("auth.http.exempt", "some of users, token and ldap")
   if (isSet("auth.http.vhostUrl") && isChanged("auth.http.tenant"))
     refuse("auth.http.tenant", "this or auth.http.vhostUrl, not both")
   for (const key of ["auth.http.headers", "auth.http.userBody", "auth.http.topicBody"] as const)

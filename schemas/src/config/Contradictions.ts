@@ -49,6 +49,13 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
     if (settings[`${protocol}.proxy.mode`] !== "off" && settings[`${protocol}.proxy.trustedAddresses`].length === 0) {
       refuse(`${protocol}.proxy.mode`, `off, or ${protocol}.proxy.trustedAddresses to name the proxies`)
     }
+    const byProxy = `${protocol}.proxy.namesCertificates` as const
+    if (settings[byProxy] && settings[`${protocol}.proxy.mode`] === "off") {
+      refuse(byProxy, `false, or ${protocol}.proxy.mode to be optional or required`)
+    }
+    if (settings[byProxy] && settings["auth.certificateName"] !== "common-name") {
+      refuse(byProxy, "false, or auth.certificateName to be common-name: a PROXY header has no other name")
+    }
   }
   if (settings["mqtt.unfinishedPackets.bytesMax"] < settings["mqtt.maxPacketSizeBytes"]) {
     refuse("mqtt.unfinishedPackets.bytesMax", "at least mqtt.maxPacketSizeBytes")
@@ -64,7 +71,9 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   }
   if (settings["auth.required"] && settings["auth.allowAnonymous"])
     refuse("auth.required", "false, or auth.allowAnonymous to be false")
-  const asksForCertificates = listenerProtocols.some((protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none")
+  const asksForCertificates = listenerProtocols.some(
+    (protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none" || settings[`${protocol}.proxy.namesCertificates`]
+  )
   if (settings["auth.certificateUsers"] && !asksForCertificates) {
     refuse(
       "auth.certificateUsers",

@@ -145,7 +145,7 @@ export const nodeKeys = {
   }),
   "auth.certificateUsers": flag({
     fallback: false,
-    doc: "A client with a verified certificate logs in as the user named in its common name, without a password."
+    doc: "A client with a verified certificate logs in as the user that it names, without a password. That user must exist, or the HTTP service must admit it."
   }),
   "auth.scramIterations": integer({
     fallback: 15_000,

@@ -19,7 +19,7 @@ export type AdminRole = typeof AdminRole.Type
 export const userFields = {
   tenant: Schema.String,
   name: Schema.String,
-  /** PHC string `$scrypt$...`, or a hash taken over from another broker; absent where the user has no password. */
+  /** PHC string of Argon2id or scrypt, or a hash taken over from another broker; absent where the user has no password. */
   passwordHash: Schema.optional(Schema.String),
   /** For SCRAM-SHA-256; absent where the user cannot use it. */
   scram: Schema.optional(ScramVerifier),
@@ -32,3 +32,11 @@ export const userFields = {
 
 export const User = Schema.Struct({ ...userFields, updatedAtMs: Schema.Int })
 export type User = typeof User.Type
+
+const deletedPrefix = "deleted:"
+const nameLengthMax = 256
+
+/** Stands for a deleted user in what outlives it. No user can have this name, because it contains a colon. */
+export const deletedName = (user: string): string => `${deletedPrefix}${user}`.slice(0, nameLengthMax).toWellFormed()
+
+export const isDeletedName = (name: string): boolean => name.startsWith(deletedPrefix)

@@ -62,7 +62,9 @@ it("one tenant keeps the hashes that it has imported, and another gives them a c
     await mqtt({ username: `${tenant}:meter`, password: "secret" })
   }
   const costs = () =>
-    new Set(filesBelow(broker.dataDir).flatMap(([, bytes]) => bytes.toString("latin1").match(/\$scrypt\$ln=\d+/g) ?? []))
+    new Set(
+      filesBelow(broker.dataDir).flatMap(([, bytes]) => bytes.toString("latin1").match(/\$scrypt\$ln=\d+|\$argon2id/g) ?? [])
+    )
   await until(() => costs().size > 0, "a hash is replaced")
   await mqtt({ username: "cheap:meter", password: "secret" })
   await expect(mqtt({ username: "keeps:meter", password: "wrong" })).rejects.toMatchObject({ code: 0x86 })

@@ -37,7 +37,8 @@ describe.runIf(needs("AMQP with certificates", "openssl"))("AMQP over TLS", () =
         "amqp.tls.keyFile": certificates.keyFile,
         "amqp.tls.caFile": certificates.caFile,
         "amqp.tls.clientCertificate": "optional",
-        "auth.certificateUsers": true
+        "auth.certificateUsers": true,
+        "auth.certificateAuthorityDecides": true
       }
     })
   })

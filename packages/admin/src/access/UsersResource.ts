@@ -5,14 +5,11 @@ import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
-import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
-import { amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
 import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { configsKey, type Image, nameKey, userOf } from "@effectmq/metadata/core/image/Image"
-import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { isDeviceHash } from "@effectmq/security/passwords/core/DeviceSecret"
 import { parsePasswordFileInSteps } from "@effectmq/security/passwords/core/MosquittoHash"
@@ -157,21 +154,9 @@ const putUser = handle(coreRoutes, "PUT /users/:name", function* (request) {
   return (isNew ? created : ok)(yield* show(tenantId, name))
 })
 
-/** A later user of the name must not inherit RabbitMQ's tags, which give rights, or its limits. */
-export const forgetAmqpUser = (name: string) =>
-  Effect.gen(function* () {
-    const image = (yield* Metadata).image()
-    const kinds = [amqpLabels, amqpLimits].filter(({ kind }) =>
-      image.definitions.setOf(kind, defaultTenant).byName.has(`user/${name}`)
-    )
-    const steps = kinds.map((kind) => Definitions.remove(kind, `user/${name}`))
-    if (steps.length > 0) yield* Effect.mapError(Definitions.change(defaultTenant, steps), ofMetadata)
-  })
-
 const deleteUser = handle(coreRoutes, "DELETE /users/:name", function* (request) {
   const command = { _tag: "DeleteUser", ...(yield* stamp), tenant: yield* tenant, name: request.params.name } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
-  if (command.tenant === defaultTenant) yield* forgetAmqpUser(command.name)
   yield* audited(command.tenant, "user-delete", command.name)
   return done
 })

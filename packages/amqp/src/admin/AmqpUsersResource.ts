@@ -29,7 +29,7 @@ import {
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { forgetAmqpUser, hasPassword, secretsOf } from "@effectmq/admin/access/UsersResource"
+import { hasPassword, secretsOf } from "@effectmq/admin/access/UsersResource"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -201,6 +201,7 @@ const putUser = Effect.fnUntraced(function* (request: RouteRequest<"PUT /amqp-us
 const remove = (now: Image, user: User) =>
   Effect.gen(function* () {
     const { name, tenant: tenantId } = user
+    // A leader of the previous release does not delete the rules by itself.
     const steps = [{ _tag: "DeleteUser", tenant: tenantId, name } as const, ...ruleSteps(now, tenantId, name, [])]
     yield* changeAccounts(steps, [sameUser(tenantId, name, user), sameUserRules(now, tenantId, name)])
     yield* audited(tenantId, "user-delete", name)
@@ -211,7 +212,6 @@ const deleteUser = Effect.gen(function* () {
   // Another node may give the user permissions in a further tenant meanwhile, so the accounts are listed again until none is left.
   const removeAll = Effect.flatMap(image, (now) => Effect.forEach(namesakes(now, name), (user) => remove(now, user)))
   yield* Effect.repeat(readThenWrite(removeAll), { until: (removed) => removed.length === 0 })
-  yield* forgetAmqpUser(name)
   return done
 })
 

@@ -164,12 +164,13 @@ export class Handshake implements LoginWaiter {
       throw new AmqpError("commandInvalid", `unknown authentication mechanism '${mechanism}'`, "connection.start-ok")
     }
     this.mechanism = mechanism
+    const certificate = mechanism === "EXTERNAL" ? output.peerCertificate : undefined
     const secret: Secret | undefined =
       mechanism === "PLAIN"
         ? parsePlain(response)
         : mechanism === "AMQPLAIN"
           ? amqPlainSecret(response)
-          : { username: mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined, password: undefined }
+          : { username: certificate && context.userOfCertificate(certificate), password: undefined }
     if (secret === undefined)
       throw new AmqpError("syntaxError", `the response of ${mechanism} cannot be read`, "connection.start-ok")
     connection.username = secret.username
@@ -181,7 +182,7 @@ export class Handshake implements LoginWaiter {
       {
         ...secret,
         mechanism,
-        certificateCommonName: mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined,
+        certificate,
         address: output.remoteAddress,
         transport: output.transport,
         clientId: connection.clientId,

@@ -201,14 +201,14 @@ export class Opening implements LoginWaiter {
   ): void {
     const { peer } = this
     const { context, output } = peer
-    const certificateCommonName = mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined
-    const username = secret?.username ?? certificateCommonName
+    const certificate = mechanism === "EXTERNAL" ? output.peerCertificate : undefined
+    const username = secret?.username ?? (certificate && context.userOfCertificate(certificate))
     const { clientId } = peer
     this.request = {
       username,
       password: secret?.password,
       mechanism,
-      certificateCommonName,
+      certificate,
       address: output.remoteAddress,
       transport: output.transport,
       clientId,

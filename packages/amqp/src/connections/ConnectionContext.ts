@@ -18,6 +18,7 @@ import type { ReportDrop } from "../messages/DroppedMessages.js"
 import type { EventSink } from "../hosts/EventSink.js"
 import type { ConnectionUsage } from "../access/UserUsage.js"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
+import type { PeerCertificate } from "@effectmq/network/connections/Connection"
 import type { PacketWatches } from "@effectmq/network/clients/PacketTraces"
 
 /** With `isOverloaded`, the secret was not checked, and the client should connect again. */
@@ -37,7 +38,8 @@ export interface LoginRequest {
   readonly transport?: string | undefined
   readonly password: Buffer | undefined
   readonly mechanism: string
-  readonly certificateCommonName: string | undefined
+  /** Set if the client logs in with its certificate. */
+  readonly certificate?: PeerCertificate | undefined
   readonly address: string
   /** The connection's name, as the client gave it. */
   readonly clientId: string
@@ -149,6 +151,8 @@ export interface ConnectionContext {
   randomName(): string
   /** undefined: refused, after a delay that is the same for all. With `isOverloaded`, the password was not checked, and the client should try again. */
   login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void
+  /** The user name of a client that logs in with this certificate. */
+  userOfCertificate(certificate: PeerCertificate): string | undefined
   /** Of a client that another node has let in. */
   relayed(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */

@@ -2,6 +2,7 @@
  * The shared login as AMQP needs it. Clients log in before they name a virtual host, so a login is good if one tenant has that user with that password;
  * `open` then asks the tenant of the host, and refuses who is not one of its users.
  */
+import type { PeerCertificate } from "@effectmq/network/connections/Connection"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import type { Principal } from "@effectmq/security/Authenticator"
@@ -87,15 +88,17 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
 
   let overloadedUntilMs = 0
 
-  const authenticate = (tenant: string, request: LoginRequest): Checked => {
-    const { address, certificateCommonName, clientId, password, username } = request
-    const hasUser = certificateCommonName !== undefined && parts.definitions.tenantsOfUser(certificateCommonName).includes(tenant)
+  /** `isExternal`: an identity provider has admitted the client in another tenant, and decides about this one too. */
+  const authenticate = (tenant: string, request: LoginRequest, isExternal = false): Checked => {
+    const { address, certificate, clientId, password, username } = request
+    const hasUser = certificate !== undefined && (isExternal || parts.definitions.tenantsOfUser(username ?? "").includes(tenant))
     const credentials = {
       tenant: parts.defaultTenant(),
       clientId,
       username,
       password,
-      certificateCommonName,
+      certificateCommonName: certificate?.commonName,
+      certificate,
       address,
       listener: listenerOf(request)
     }
@@ -173,10 +176,14 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
     Effect.gen(function* () {
       const tenant = tenantOfHost(name, parts.defaultTenant())
       if (countOf(parts.definitions, tenant) === undefined) return { refused: `vhost ${name} not found` }
-      const principal = first.tenant === tenant ? first : Option.getOrUndefined(yield* authenticate(tenant, request))
+      const principal =
+        first.tenant === tenant
+          ? first
+          : Option.getOrUndefined(yield* authenticate(tenant, request, first.external !== undefined))
       const refused = refusalOf(request, name)
       if (principal?.tenant !== tenant) return { refused }
-      if (principal.grant !== undefined && !(yield* entersHost(request, principal, name))) return { refused }
+      const isJudged = principal.grant !== undefined || principal.origin !== undefined
+      if (isJudged && !(yield* entersHost(request, principal, name))) return { refused }
       const there = yield* elsewhere(tenant, principal)
       if (there !== undefined) return there
       const host = yield* parts.host(tenant)
@@ -258,6 +265,9 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
 
   return {
     onChange: login.onChange,
+    userOfCertificate: (certificate: PeerCertificate): string | undefined =>
+      parts.authenticator.certificateUser?.({ certificate, certificateCommonName: certificate.commonName }) ??
+      certificate.commonName,
     relayed: (
       { clientId, principal }: Pick<RelayedClient, "principal" | "clientId">,
       address: string,
@@ -268,7 +278,6 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
           username: principal.user,
           password: undefined,
           mechanism: "",
-          certificateCommonName: undefined,
           address,
           clientId,
           transport

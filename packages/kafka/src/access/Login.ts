@@ -115,6 +115,7 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
       username,
       password,
       certificateCommonName: password === undefined ? connection.peerCertificate?.commonName : undefined,
+      certificate: password === undefined ? connection.peerCertificate : undefined,
       address: connection.remoteAddress,
       listener: `kafka.${connection.transport}`
     })

@@ -206,13 +206,15 @@ export class ConnectionClients {
       if (known?.clientId === clientId) return known
       const accessKey = signature && AccessKeys.find(metadata.image(), signature.keyId)
       const address = connection.remoteAddress
+      const certificate = signature === undefined ? connection.peerCertificate : undefined
       const credentials = {
         tenant: listenerTenant,
         clientId,
         username: accessKey?.user.name ?? signature?.keyId.slice(0, 256),
         password: undefined,
         signature,
-        certificateCommonName: signature === undefined ? connection.peerCertificate?.commonName : undefined,
+        certificateCommonName: certificate?.commonName,
+        certificate,
         address,
         listener: `rocketmq.${connection.transport}`
       }

@@ -15,11 +15,14 @@ export const regionName = "DefaultRegion"
 
 const retryPrefix = ".RETRY."
 
-export const storedName = (name: string): string => {
+export const storedName = (name: string): string =>
+  isTopicName(name)
+    ? name.replaceAll("%", ".")
+    : refuse("name", `invalid topic name "${name}": expected 1 to 249 letters, digits, _, - or %`)
+
+export const isTopicName = (name: string): boolean => {
   const stored = name.replaceAll("%", ".")
   return /^[\w.-]{1,249}$/.test(stored) && stored !== "." && stored !== ".." && !isReservedTopic(stored)
-    ? stored
-    : refuse("name", `invalid topic name "${name}": expected 1 to 249 letters, digits, _, - or %`)
 }
 
 export const clientName = (stored: string): string => stored.replaceAll(".", "%")

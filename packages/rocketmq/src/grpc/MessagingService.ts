@@ -10,6 +10,7 @@ import { type GrpcCall, type GrpcCallHandler, type GrpcService, grpcStatus } fro
 import * as Effect from "effect/Effect"
 import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../broker/Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../broker/Clients.js"
+import { learnRights, unansweredRights } from "../broker/learnRights.js"
 import { codecOf } from "../codec/Protobuf.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { AckMessage, ChangeInvisibleDuration, ForwardMessageToDeadLetterQueue, ReceiveMessage } from "./consume.js"
@@ -106,9 +107,18 @@ export class MessagingService implements GrpcService {
         begun++
         const giveMemory = Effect.sync(() => memory.give(bytes.length))
         const request = () =>
-          Effect.flatMap(Effect.tap(this.clientOf(call, openedMs), turnOf(budget, bytes.length)), ([client, key]) =>
-            method(codec.decode(bytes), { broker, client, call, send, logOut: () => this.clients.logOut(key) })
-          )
+          Effect.flatMap(Effect.tap(this.clientOf(call, openedMs), turnOf(budget, bytes.length)), ([client, key]) => {
+            const decoded = codec.decode(bytes)
+            const run = () => method(decoded, { broker, client, call, send, logOut: () => this.clients.logOut(key) })
+            const topic = decoded.topic ?? decoded.messageQueue?.topic ?? decoded.messages?.[0]?.topic
+            const use = method === SendMessage ? "write" : method === ReceiveMessage ? "read" : "any"
+            const learning = client.permissions.learn && learnRights(broker.topics, client, topic?.name, use)
+            if (learning === undefined) return run()
+            return Effect.flatMap(
+              Effect.promise(() => learning),
+              (isAnswered) => (isAnswered ? run() : Effect.fail(new Refusal("unavailable", unansweredRights)))
+            )
+          })
         cancel = broker.run(() => Effect.ensuring(Effect.suspend(request), giveMemory), done)
       },
       onEnd: () => {

@@ -16,6 +16,7 @@ import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/
 import { containFault } from "@effectmq/network/clients/containFault"
 import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../broker/Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../broker/Clients.js"
+import { learnRights, unansweredRights } from "../broker/learnRights.js"
 import {
   type Command,
   commandFlag,
@@ -34,7 +35,7 @@ import { readHeartbeat } from "./bodies.js"
 import { commitOffset, groupOffset, noRoomToWait, offsetAtTime, pull, queueEnd } from "./consume.js"
 import { checkSubscription, groupMembers, heartbeat, lockQueues, unregister } from "./membership.js"
 import { clusterInfo, route } from "./nameServer.js"
-import { endTransaction, recall, send, sendCode, transactionCheck } from "./produce.js"
+import { endTransaction, recall, send, sendCode, shortNames, transactionCheck } from "./produce.js"
 import { sendBack } from "./sendBack.js"
 import { reply, replyCode } from "./reply.js"
 import { type Handler, Request, type Session } from "./Request.js"
@@ -254,7 +255,38 @@ export class RemotingConnection implements ConnectionHandler {
     this.takeWaiting()
   }
 
+  /** While a request waits for its client's rights, later requests wait as they do during a login. */
   private dispatch(client: Client, command: Command, done: (result: Outgoing | Refusal) => void): void {
+    const learning = client.permissions.learn && this.learn(client, command)
+    if (learning === undefined) this.handle(client, command, done)
+    else
+      this.holdUntil(learning, (isAnswered) => {
+        if (isAnswered && !this.isClosed) this.handle(client, command, done)
+        else done(new Refusal("unavailable", unansweredRights))
+      })
+  }
+
+  private learn(client: Client, { code, fields }: Command): Promise<boolean> | undefined {
+    const use = isSend(code) ? "write" : code === pullCode.plain || code === pullCode.lite ? "read" : "any"
+    const name = fieldText(fields["topic"] ?? fields["originTopic"] ?? fields[shortNames.topic])
+    return learnRights(this.broker.topics, client, name, use)
+  }
+
+  private holdUntil(learning: Promise<boolean>, then: (isAnswered: boolean) => void): void {
+    const { broker, connection } = this
+    this.isLoggingIn = true
+    connection.pause(pause.login)
+    const goOn = (isAnswered: boolean) => {
+      this.isLoggingIn = false
+      connection.resume(pause.login)
+      then(isAnswered)
+      this.takeWaiting()
+    }
+    const report = (stack: string) => broker.refused(connection, "frame", `internal error: ${stack}`)
+    void learning.then((isAnswered) => containFault(connection, () => goOn(isAnswered), report))
+  }
+
+  private handle(client: Client, command: Command, done: (result: Outgoing | Refusal) => void): void {
     const { code } = command
     const request = new Request(this.broker, this.session, client, command)
     try {

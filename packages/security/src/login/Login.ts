@@ -16,6 +16,7 @@ import { Bans } from "../Bans.js"
 import { requesterOf } from "../core/Address.js"
 import { ClientRate } from "../rates/core/ClientRate.js"
 import type { RateLimiter } from "../rates/core/RateLimiter.js"
+import { withoutCertificate } from "../authentication/certificateUser.js"
 import { checkImmediately } from "../authentication/ImmediateCheck.js"
 import { atTime } from "./atTime.js"
 import { RecordingPermissions } from "../acl/RecordingPermissions.js"
@@ -67,7 +68,7 @@ export const loginPorts: Effect.Effect<LoginPorts, never, LoginNeeds> = Effect.m
 /** For a protocol that names the tenant apart from the user name, as AMQP names a virtual host. */
 export interface NamedTenant {
   readonly tenant: string
-  /** Whether the tenant has a user with the client's name. */
+  /** Whether the tenant has a user with the client's name, or an identity provider decides that. */
   readonly hasUser: boolean
 }
 
@@ -120,14 +121,7 @@ const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRe
 
 /** Outside the listener's tenant a certificate counts only for a user of that tenant, and a client without a name is not anonymous. */
 const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Credentials =>
-  tenant === given.tenant
-    ? given
-    : {
-        ...given,
-        tenant,
-        username: given.username ?? "",
-        certificateCommonName: hasUser ? given.certificateCommonName : undefined
-      }
+  tenant === given.tenant ? given : { ...given, tenant, username: given.username ?? "", ...(!hasUser && withoutCertificate) }
 
 /** Hashes and requests to a provider wait in the queue of the client's tenant and address. */
 const inFairTurn = <A, E>({ address, tenant }: Credentials, effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
@@ -147,10 +141,7 @@ export class Login {
   authenticate(given: Credentials, named?: NamedTenant): Effect.Effect<Principal, LoginRefused> {
     return orUnavailable(named?.tenant ?? this.tenantOf(given), () =>
       Effect.flatMap(this.locate(given, named), (credentials) =>
-        Effect.matchEffect(inFairTurn(credentials, this.ports.authenticator.authenticate(credentials)), {
-          onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
-          onSuccess: (principal) => Effect.succeed(this.inItsTenant(principal, given, credentials))
-        })
+        Effect.mapError(inFairTurn(credentials, this.ports.authenticator.authenticate(credentials)), refusedIn(credentials))
       )
     )
   }
@@ -160,8 +151,7 @@ export class Login {
     const credentials = this.locateNow(given)
     if (credentials instanceof LoginRefused) return credentials
     const result = checkImmediately(this.ports.authenticator, credentials)
-    if (result instanceof AuthenticationFailed) return refusedIn(credentials)(result)
-    return result && this.inItsTenant(result, given, credentials)
+    return result instanceof AuthenticationFailed ? refusedIn(credentials)(result) : result
   }
 
   /** Renews the login of an open connection with a new password or token of the same user. Review what the client is doing afterwards. */
@@ -281,11 +271,6 @@ export class Login {
     const count = (this.connectionsByTenant.get(tenant) ?? 0) + difference
     if (count === 0) this.connectionsByTenant.delete(tenant)
     else this.connectionsByTenant.set(tenant, count)
-  }
-
-  /** A certificate holds outside the listener's tenant only as long as its user does. */
-  private inItsTenant(principal: Principal, given: Credentials, located: Credentials): Principal {
-    return located.tenant !== given.tenant && located.certificateCommonName !== undefined ? this.adopt(principal) : principal
   }
 
   private locate(given: Credentials, named?: NamedTenant): Effect.Effect<Credentials, LoginRefused> {

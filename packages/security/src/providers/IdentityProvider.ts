@@ -26,6 +26,12 @@ export interface IdentityProvider {
   identify(
     credentials: Credentials & { readonly password: Uint8Array }
   ): Effect.Effect<Identity | undefined, AuthenticationFailed>
+  /** Like `identify`, for a client without a password whose verified certificate names `username`. */
+  readonly identifyCertificate?:
+    | ((credentials: Credentials & { readonly username: string }) => Effect.Effect<Identity | undefined, AuthenticationFailed>)
+    | undefined
+  /** Whether it judges the rights of the clients of another authenticator. Their principals then get an `origin`. */
+  readonly judges?: ((authenticator: string) => boolean) | undefined
   /** An Effect that tells, each time it runs, who a user that has logged in with this password is now. undefined: not known any more. */
   readonly follow?:
     | ((user: string, password: Uint8Array) => Effect.Effect<Identity | undefined, AuthenticationFailed>)

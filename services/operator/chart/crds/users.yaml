@@ -41,7 +41,7 @@ spec:
                   description: Whether the user is deleted from the broker with this resource.
                   type: string
                   enum: [Retain, Delete]
-                  default: Retain
+                  default: Delete
                 passwordSecret:
                   description: Without it a password is generated into the Secret NAME-credentials.
                   type: object

@@ -40,6 +40,8 @@ spec:
   name: {{ .Values.adminUser.name | quote }}
   superuser: true
   role: administrator
+  {{- /* With Delete, a finalizer holds the user, which only the hook before uninstall can release. */}}
+  deletionPolicy: {{ $cluster.deletionPolicy }}
 {{- end }}
 {{- if .Values.autoscaling.enabled }}
 ---

@@ -103,6 +103,7 @@ const httpOptions = (settings: Settings, userUrl: string): HttpProviderOptions =
     userBody: objectOf(settings["auth.http.userBody"]),
     topicBody: objectOf(settings["auth.http.topicBody"]),
     tenant: settings["auth.http.tenant"],
+    exempt: settings["auth.http.exempt"],
     grantMinutes: settings["auth.http.grantMinutes"]
   }
 }

@@ -44,7 +44,9 @@ const authenticator = (live: Live<Settings>) => {
     allowAnonymous: settings["auth.allowAnonymous"],
     anonymousManagement: settings["auth.anonymousManagement"],
     isRequired: settings["auth.required"],
-    useCertificateCommonName: settings["auth.certificateUsers"]
+    useCertificateCommonName: settings["auth.certificateUsers"],
+    certificateName: settings["auth.certificateName"],
+    certificateAuthorityDecides: settings["auth.certificateAuthorityDecides"]
   }))
   const users = UsersAuthenticator.layer(options)
   const own = options.current.allowAnonymous ? users : Layer.provide(LocalAnonymous.layer, users)

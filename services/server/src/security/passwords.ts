@@ -10,6 +10,7 @@ import {
   type Credentials,
   passwordText
 } from "@effectmq/security/Authenticator"
+import { withoutCertificate } from "@effectmq/security/authentication/certificateUser"
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -106,7 +107,7 @@ export function passwords<R>(
           ...credentials,
           username: credentials.username ?? user,
           password: Buffer.alloc(0),
-          certificateCommonName: undefined
+          ...withoutCertificate
         }
         return Effect.flatMap(accepts(user, "", plain), (isAccepted) => (isAccepted ? ignoresCertificates() : Effect.void))
       })

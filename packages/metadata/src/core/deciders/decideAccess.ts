@@ -21,6 +21,7 @@ import { limits } from "../limits.js"
 import type { TenantAcl } from "../image/TenantAcl.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
 import { configuredShareReached, type TableGrowth } from "./TenantShare.js"
+import { userDeletion } from "./userDeletion.js"
 import {
   checkAddress,
   checkFilter,
@@ -91,7 +92,7 @@ export const putUser: DecideOne<"PutUser"> = (image, command, _passedMs, configu
 export const deleteUser: DecideOne<"DeleteUser"> = (image, { tenant, name }) =>
   userOf(image, tenant, name) === undefined
     ? refuse(new UnknownUser({ tenant, name }))
-    : done({ _tag: "UserDeleted", tenant, name })
+    : done(...userDeletion(image, tenant, name))
 
 export const checkValidity = (validity: Validity | undefined) => {
   const [field, expected] = (validity && validityProblem(validity)) ?? []

@@ -7,7 +7,7 @@ import * as Result from "effect/Result"
 import { apply } from "../image/apply.js"
 import { deleteAcl, deleteUser, putAcl, putUser } from "./decideAccess.js"
 import type { ConfiguredLimits } from "../ConfiguredLimits.js"
-import type { Image } from "../image/Image.js"
+import { aclOf, type Image } from "../image/Image.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
 
 const decideStep = (
@@ -31,6 +31,9 @@ export const changeAccounts: DecideOne<"ChangeAccounts"> = (before, { atMs, comm
   const events: Array<MetadataEvent> = []
   let image = before
   for (const step of steps) {
+    // Deleting a user has deleted its rules, which a node of the previous release lists as further steps.
+    const hasRule = (of: Image) => step._tag === "DeleteAcl" && aclOf(of, step.tenant).get(step.id) !== undefined
+    if (hasRule(before) && !hasRule(image)) continue
     const outcome: ReturnType<DecideOne<"ChangeAccounts">> = decideStep(image, { ...step, commandId, atMs }, configured)
     if (Result.isFailure(outcome)) return refuse(outcome.failure)
     for (const event of outcome.success.events) {

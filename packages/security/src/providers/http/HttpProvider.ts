@@ -1,6 +1,7 @@
 /**
  * Logins and rights from a team's own HTTP service, in the format of RabbitMQ's HTTP backend or of EMQX's HTTP authentication and authorization.
  * `make` gives the link of an `AuthenticatorChain`, and `layerAuthorizer` applies the service's rights. A composition needs both.
+ * The service is asked about the rights of other authenticators' clients too, which the chain marks with an `origin`.
  *
  * Invariant: only an answer that clearly allows a login or a right admits it.
  */
@@ -9,7 +10,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "../../Audit.js"
-import { AuthenticationFailed } from "../../Authenticator.js"
+import { AuthenticationFailed, type Credentials } from "../../Authenticator.js"
 import { Authorizer, type Denial, type Permissions, type Subject } from "../../Authorizer.js"
 import { requesterOf } from "../../core/Address.js"
 import { LoginRules } from "../core/LoginRules.js"
@@ -46,62 +47,65 @@ const formatOf = (given: HttpProviderOptions, nowMs: () => number): ServiceForma
 
 /** Throws if a URL, a header or a template is not valid. */
 export const make = (options: HttpProviderOptions, nowMs: () => number = Date.now): IdentityProvider => {
-  const { grantMinutes = 60, name = "http", timeoutMs = timeoutMsDefault } = options
+  const { exempt = [], grantMinutes = 60, name = "http", timeoutMs = timeoutMsDefault } = options
   const format = formatOf(options, nowMs)
   const service = httpService(timeoutMs, nowMs)
   const remote = new RemoteLogins(options, nowMs)
 
+  /** A client that logs in with its certificate has no `secret`. */
+  const identify = (credentials: Credentials, secret?: Uint8Array): Effect.Effect<Identity | undefined, AuthenticationFailed> => {
+    const { certificateCommonName: commonName, clientId, explain, listener = "", username } = credentials
+    const user = username || clientId
+    const password = secret ?? new Uint8Array(0)
+    const isSendable = Math.max(user.length, clientId.length) <= nameLengthMax && password.length <= passwordBytesMax
+    const login = isSendable && isUtf8(password) ? format.logIn(credentials, secret && Buffer.from(secret).toString()) : undefined
+    if (login === undefined) {
+      explain?.(name, "not asked: the name or the password is missing, too long, or cannot be sent as text")
+      return Effect.succeed(undefined)
+    }
+    const tenant = options.vhostUrl === undefined ? (options.tenant ?? defaultTenant) : credentials.tenant
+    const send: Send = async (request) => {
+      const answer = await service(request)
+      // The path and the query can contain the password.
+      explain?.(name, `${new URL(request.url).origin} answers with status ${answer.status}`)
+      return answer
+    }
+    const ask = async (): Promise<Identity | undefined> => {
+      const accepted = await login.read(send)
+      if (accepted === undefined) return void explain?.(name, "the service ignores the login")
+      const { expiresAtMs, groups, ...given } = accepted
+      const hasRights = given.rules !== undefined || given.allowsAll === true
+      if (!hasRights && !format.asksRights) return { tenant, user, groups, roles: [], expiresAtMs }
+      const grant = JSON.stringify({ listener, commonName, hasNoName: !username || undefined, ...given } satisfies Grant)
+      if (grant.length > grantLengthMax) {
+        const detail = `the rules and attributes from the HTTP service have more than ${grantLengthMax} characters`
+        throw new AuthenticationFailed({ reason: "not-authorized", message: "not authorized", detail })
+      }
+      explain?.(
+        name,
+        `the service decides the rights, and has sent ${given.allowsAll ? "is_superuser" : `${given.rules?.length ?? 0} rules`}`
+      )
+      // The clients of a reconnect storm must not all expire together.
+      const limitMs = hasRights && grantMinutes > 0 ? nowMs() + grantMinutes * 60_000 * (1 - Math.random() / 5) : undefined
+      return {
+        tenant,
+        user,
+        groups,
+        roles: [decidedByService],
+        grant,
+        expiresAtMs: expiresAtMs ?? (limitMs && Math.ceil(limitMs))
+      }
+    }
+    // A login is repeated from the cache only if the service would get the same requests.
+    return remote.identify({ name: JSON.stringify([tenant, user, listener, commonName, login.requests]), password, explain }, ask)
+  }
+
   return {
     name,
     takes: "password",
-    identify: (credentials) => {
-      const { certificateCommonName: commonName, clientId, explain, listener = "", password, username } = credentials
-      const user = username || clientId
-      const isSendable = Math.max(user.length, clientId.length) <= nameLengthMax && password.length <= passwordBytesMax
-      const login = isSendable && isUtf8(password) ? format.logIn(credentials, Buffer.from(password).toString()) : undefined
-      if (login === undefined) {
-        explain?.(name, "not asked: the name or the password is missing, too long, or cannot be sent as text")
-        return Effect.succeed(undefined)
-      }
-      const tenant = options.vhostUrl === undefined ? (options.tenant ?? defaultTenant) : credentials.tenant
-      const send: Send = async (request) => {
-        const answer = await service(request)
-        // The path and the query can contain the password.
-        explain?.(name, `${new URL(request.url).origin} answers with status ${answer.status}`)
-        return answer
-      }
-      const ask = async (): Promise<Identity | undefined> => {
-        const accepted = await login.read(send)
-        if (accepted === undefined) return void explain?.(name, "the service ignores the login")
-        const { expiresAtMs, groups, ...given } = accepted
-        const hasRights = given.rules !== undefined || given.allowsAll === true
-        if (!hasRights && !format.asksRights) return { tenant, user, groups, roles: [], expiresAtMs }
-        const grant = JSON.stringify({ listener, commonName, hasNoName: !username || undefined, ...given } satisfies Grant)
-        if (grant.length > grantLengthMax) {
-          const detail = `the rules and attributes from the HTTP service have more than ${grantLengthMax} characters`
-          throw new AuthenticationFailed({ reason: "not-authorized", message: "not authorized", detail })
-        }
-        explain?.(
-          name,
-          `the service decides the rights, and has sent ${given.allowsAll ? "is_superuser" : `${given.rules?.length ?? 0} rules`}`
-        )
-        // The clients of a reconnect storm must not all expire together.
-        const limitMs = hasRights && grantMinutes > 0 ? nowMs() + grantMinutes * 60_000 * (1 - Math.random() / 5) : undefined
-        return {
-          tenant,
-          user,
-          groups,
-          roles: [decidedByService],
-          grant,
-          expiresAtMs: expiresAtMs ?? (limitMs && Math.ceil(limitMs))
-        }
-      }
-      // A login is repeated from the cache only if the service would get the same requests.
-      return remote.identify(
-        { name: JSON.stringify([tenant, user, listener, commonName, login.requests]), password, explain },
-        ask
-      )
-    }
+    identify: (credentials) => identify(credentials, credentials.password),
+    identifyCertificate: (credentials) => identify(credentials),
+    judges: (authenticator) => format.asksRights && !exempt.includes(authenticator)
   }
 }
 
@@ -137,13 +141,16 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
         ofBroker: (subject: Subject) => Permissions,
         onDenied: (denial: Denial) => void
       ) => {
-        const { external, grant: text, tenant, user = "" } = subject.principal
-        if (external?.provider !== name || !external.roles.includes(decidedByService)) return ofBroker(subject)
-        const lenient = ofBroker({ ...subject, defaultEffect: "allow" })
+        const { external, grant: text, origin, tenant, user = "" } = subject.principal
+        const isOwn = external?.provider === name
+        if (isOwn ? !external.roles.includes(decidedByService) : origin === undefined) return ofBroker(subject)
+        // A service for RabbitMQ may allow everything to any name, because it expects only its own users. So it can only restrict others.
+        const mayGrant = isOwn || options.format === "emqx"
+        const lenient = ofBroker(mayGrant ? { ...subject, defaultEffect: "allow" } : subject)
         // The service has allowed a will, a delayed message or a binding when the client made it.
         if (subject.isAway === true) return lenient
-        if (text === undefined) return nothing
-        const grant: Grant = JSON.parse(text)
+        const grant: Grant | undefined = isOwn ? text && JSON.parse(text) : origin
+        if (grant === undefined) return nothing
         const requestsFor = (use: Parameters<ServiceFormat["requestsFor"]>[0]) => format.requestsFor(use, subject, grant)
         let lastDenied = ""
         return new ServicePermissions({
@@ -151,7 +158,7 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
           rules: new LoginRules(grant.rules ?? [], grant.rules === undefined ? {} : valuesOf(subject, grant)),
           questions: new ClientQuestions(rights, { tenant, user }, requesterOf(tenant, subject.address), requestsFor),
           limitsKeys: options.format === "rabbitmq" && options.topicUrl !== undefined,
-          limitsNames: options.format === "emqx",
+          limitsNames: isOwn && options.format === "emqx",
           usual: ofBroker(subject),
           lenient,
           strict: ofBroker({ ...subject, defaultEffect: "deny" }),

@@ -18,6 +18,9 @@ const answerBytesMax = 256 * 1024
 /** A client can provoke status 500 with its own text, so only these statuses count as an outage for everybody. */
 const outageStatuses = [429, 502, 503, 504]
 
+/** Many services refuse a client with such a status. 408 says nothing about the client. */
+export const isRefusal = (status: number): boolean => status >= 400 && status < 500 && status !== 408
+
 export const unexpectedStatus = (status: number): Error => new Error(`the HTTP service answered with status ${status}`)
 
 /** The service cannot be reached, or says that it is overloaded. */

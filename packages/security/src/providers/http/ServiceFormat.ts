@@ -28,6 +28,8 @@ export interface HttpProviderOptions extends RemoteOptions {
   readonly topicBody?: Readonly<Record<string, unknown>> | undefined
   /** The tenant of the service's users, unless `vhostUrl` is given. Default `default`. */
   readonly tenant?: string
+  /** The authenticators, such as `users`, whose clients' rights the service is not asked about. Default: none. */
+  readonly exempt?: ReadonlyArray<string>
   /** How long a login lasts whose answer has rights and no expiry. Default 60; 0 is no limit. */
   readonly grantMinutes?: number
 }
@@ -64,11 +66,11 @@ export interface ServiceFormat {
   readonly asksRights: boolean
   /**
    * The requests of a login, or undefined if the credentials cannot be sent. `read` gives undefined for a client that the service does not know,
-   * and throws `AuthenticationFailed` for one that it refuses.
+   * and throws `AuthenticationFailed` for one that it refuses. A client that logs in with its certificate has no password.
    */
   logIn(
     credentials: Credentials,
-    password: string
+    password: string | undefined
   ): { readonly requests: ReadonlyArray<HttpRequest>; read(send: Send): Promise<Accepted | undefined> } | undefined
   /** The requests that must all be allowed. None: the service has no say. Undefined: the use cannot be sent, and is denied. */
   requestsFor(use: Use, subject: Subject, grant: Grant): ReadonlyArray<HttpRequest> | undefined

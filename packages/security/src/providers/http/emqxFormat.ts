@@ -8,7 +8,7 @@ import { AuthenticationFailed } from "../../Authenticator.js"
 import type { Subject } from "../../Authorizer.js"
 import { LoginRule } from "../core/LoginRules.js"
 import { placeholdersIn, requestOf, type TemplateOptions, type Values } from "../core/RequestTemplate.js"
-import { type HttpAnswer, unexpectedStatus } from "./HttpService.js"
+import { type HttpAnswer, isRefusal, unexpectedStatus } from "./HttpService.js"
 import type { Accepted, Grant, HttpProviderOptions, ServiceFormat } from "./ServiceFormat.js"
 
 const clientNames = ["username", "clientid", "peerhost", "cert_common_name", "proto_name", "listener", "zone", "mountpoint"]
@@ -35,10 +35,10 @@ export const valuesOf = ({ address, clientId, principal }: Subject, grant: Grant
   zone: "default"
 })
 
-/** Many services refuse a client with a status from 400 on. Such an answer has the result `refusal`. */
+/** An answer whose status refuses the client has the result `refusal`. */
 const bodyOf = ({ contentType, status, text }: HttpAnswer, refusal: "ignore" | "deny"): Readonly<Record<string, unknown>> => {
   if (status === 204) return { result: "allow" }
-  if (status >= 400 && status < 500 && status !== 408) return { result: refusal }
+  if (isRefusal(status)) return { result: refusal }
   if (status !== 200) throw unexpectedStatus(status)
   if (contentType.startsWith("application/x-www-form-urlencoded")) return Object.fromEntries(new URLSearchParams(text))
   try {

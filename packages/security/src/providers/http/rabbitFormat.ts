@@ -7,7 +7,7 @@ import { keyOfTopic, patternOfFilter, sharedExchange } from "@effectmq/schemas/R
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import { AuthenticationFailed, badCredentials } from "../../Authenticator.js"
 import { formRequest, type HttpRequest, isEncodable } from "../core/RequestTemplate.js"
-import { type HttpAnswer, unexpectedStatus } from "./HttpService.js"
+import { type HttpAnswer, isRefusal, unexpectedStatus } from "./HttpService.js"
 import type { HttpProviderOptions, ServiceFormat } from "./ServiceFormat.js"
 
 type Fields = Readonly<Record<string, string | undefined>>
@@ -16,6 +16,7 @@ const permissionByAction = { publish: "write", subscribe: "read", configure: "co
 
 /** The words after the verdict are the user's tags, or the reason for a denial. */
 const parse = ({ status, text }: HttpAnswer): { readonly isAllowed: boolean; readonly rest: string } => {
+  if (isRefusal(status)) return { isAllowed: false, rest: `status ${status}` }
   if (status !== 200 && status !== 201) throw unexpectedStatus(status)
   const [, verdict, rest = ""] = /^(allow|deny)(?:\s+(.*))?$/is.exec(text.trim()) ?? []
   if (verdict === undefined) throw new Error("the HTTP service answered neither allow nor deny")
@@ -42,12 +43,8 @@ export const rabbitFormat = (options: HttpProviderOptions): ServiceFormat => {
         requests: [...requests, ...hostRequests("")],
         read: async (send) => {
           const { isAllowed, rest } = parse(await send(requests[0]))
-          const reason =
-            rest &&
-            `: ${rest
-              .replaceAll(password, "***")
-              .replace(/\p{Cc}/gu, " ")
-              .slice(0, 200)}`
+          const withoutPassword = password === undefined ? rest : rest.replaceAll(password, "***")
+          const reason = rest && `: ${withoutPassword.replace(/\p{Cc}/gu, " ").slice(0, 200)}`
           if (!isAllowed) throw badCredentials(`the HTTP service denies the login${reason}`)
           const groups = rest.toLowerCase().split(/\s+/).filter(Boolean)
           for (const request of hostRequests(groups.join(" "))) {

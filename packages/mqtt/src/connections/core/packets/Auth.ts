@@ -46,6 +46,7 @@ const reAuthenticate = (machine: ConnectionMachine, data: Uint8Array): void => {
     username: undefined,
     password: undefined,
     certificateCommonName: machine.connection.peerCertificate?.commonName,
+    certificate: machine.connection.peerCertificate,
     address: machine.connection.remoteAddress,
     listener: `mqtt.${anyTransportKindOf(machine.connection.transport, machine.connection.isQuic)}`
   }
