@@ -169,7 +169,7 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await cells("Record list", 5).toEqual(["(no value)"])
     await look("topic")
     await click("Delete")
-    await answer("and its 1 record?", "Delete")
+    await answer("and up to 1 record?", "Delete")
     expect((await admin.ask("GET", "topics/prices")).status).toBe(404)
   })
 
@@ -193,6 +193,20 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await admin.call("POST", "records/drafts", { partition: 2, payload: "late" })
     await answer("deletes 2 records", "Empty")
     await cells("Record list", 5).toEqual(["late"])
+  })
+
+  it("asks a second time before it deletes a topic that a rule reads", async () => {
+    await admin.put("topics/needed")
+    await admin.put("rules/reader", { sql: 'SELECT * FROM "$topics/needed"', actions: [] })
+    await open("topics/needed")
+    await page.getByRole("heading", { name: "needed" }).waitFor()
+    await click("Delete")
+    await click("Delete", question("Delete the topic needed"))
+    await question("is read by the rule reader").waitFor()
+    expect((await admin.ask("GET", "topics/needed")).status).toBe(200)
+    await answer("is read by the rule reader", "Delete anyway")
+    expect((await admin.ask("GET", "topics/needed")).status).toBe(404)
+    await admin.call("DELETE", "rules/reader")
   })
 
   it("downloads a queue's large message, binds by headers, and asks before a policy deletes messages", async () => {

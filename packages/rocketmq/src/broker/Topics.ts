@@ -1,6 +1,8 @@
 /**
  * Stored topics as RocketMQ clients find and use them. The rights are those of Kafka's clients, but a retry topic belongs to its group.
  */
+import { bufferRefusal } from "@effectmq/admin/topics/jobLoss"
+import { InvalidField } from "@effectmq/schemas/metadata/MetadataError"
 import { storageOfTopic } from "@effectmq/cluster/partitions/storageOfTopic"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/topics/TopicRights"
 import { catchUp } from "@effectmq/metadata/views/catchUp"
@@ -169,9 +171,11 @@ export class Topics {
 
   /** It succeeds if the topic has been deleted already. `ShardLifecycle` removes its records. */
   remove(topic: Topic) {
-    const removal = Effect.flatMap(stamp, (stamped) =>
-      this.controller.submit({ _tag: "DeleteTopic", ...stamped, ...identityOf(topic) })
-    )
+    const removal = Effect.gen({ self: this }, function* () {
+      const reason = bufferRefusal(this.metadata.image(), topic)
+      if (reason !== undefined) return yield* new InvalidField({ field: "change", value: topic.name, reason })
+      yield* this.controller.submit({ _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(topic) })
+    })
     return Effect.catchTag(removal, "UnknownTopic", () => Effect.void)
   }
 

@@ -2,7 +2,7 @@
  * One topic: its size, records and partitions; producing to it, and its retention.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
+import { lossByChange, recordCountOf } from "@effectmq/schemas/admin/topicLoss"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
@@ -10,7 +10,7 @@ import { askIfNeeded, Delete } from "../ask.js"
 import { ContentFields, Figures, RepeatForm, RouteLink, textHeadersOf } from "../details.js"
 import { GroupsOfTopic } from "../kafka/Groups.js"
 import { useLive } from "../live.js"
-import { bytes, count, duration, number, short } from "../text.js"
+import { bytes, duration, number, short } from "../text.js"
 import { ChoiceField, Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
 import { EmptyTopic } from "./EmptyTopic.js"
 import { Records } from "./Records.js"
@@ -130,7 +130,7 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
         {topic?.cleanup === "compact" ? null : <EmptyTopic name={name} partitions={partitions.data ?? []} done={refresh} />}
         <Delete
           path={["topics", name]}
-          question={`Delete the topic ${short(name)} and ${records === undefined ? "all its records" : `its ${count(records, "record")}`}?`}
+          question={`Delete the topic ${short(name)} and ${partitions.data === undefined ? "all its records" : recordCountOf(partitions.data).text}?`}
           done={() => {
             location.hash = "#/topics"
           }}
