@@ -20,10 +20,11 @@ const transfer = (sender: QuicheConnection, receiver: QuicheConnection, from = c
     receiver.recv(datagram.subarray(0, sent[0]), { from, to })
 }
 
-/** A client that has completed the handshake, but has not received the server's confirmation, and whose probe is due. */
-const unconfirmedClient = async () => {
+/** The client has completed the handshake, but has not received the server's confirmation. */
+const connectedPair = (idleTimeoutMs?: number) => {
   const quiche = loadQuiche()
   const tls = withTransport(quiche.Config.withBoringSslCtx(true, false, Buffer.from(fixture("authority.pem"))), "mqtt")
+  if (idleTimeoutMs !== undefined) tls.setMaxIdleTimeout(idleTimeoutMs)
   const client = quiche.Connection.connect("localhost", randomBytes(connectionIdBytes), clientHost, serverHost, tls)
   const config = serverConfig(quiche, { cert: serverTls.certificate.pem, key: serverTls.key.pem }, serverTls, "mqtt")
   const noRetry = undefined as unknown as Uint8Array
@@ -33,6 +34,12 @@ const unconfirmedClient = async () => {
     transfer(server, client, serverHost, clientHost)
   }
   transfer(client, server)
+  return { client, server }
+}
+
+/** An unconfirmed client whose probe is due. */
+const unconfirmedClient = async () => {
+  const { client, server } = connectedPair()
   await expect.poll(() => client.timeout()).toBe(0)
   // The time is rounded down, so the deadline may still be a fraction of a millisecond away.
   while (client.timeout() === 0) client.onTimeout()
@@ -62,5 +69,27 @@ describe.runIf(hasQuic)("a QUIC stream whose handshake probe is due", () => {
     stream.destroy()
     expect(datagrams.length).toBeGreaterThan(100)
     expect(datagrams.length).toBeLessThan(datagramsMax)
+  })
+})
+
+describe.runIf(hasQuic)("a quiet client with a short idle timeout", () => {
+  it("is pinged again and again, and is given up once it no longer answers", async () => {
+    const { client, server } = connectedPair(900)
+    let [heardCount, isReachable] = [0, true]
+    const send = (slab: Buffer, start: number, length: number) => {
+      if (!isReachable) return
+      heardCount++
+      client.recv(slab.subarray(start, start + length), { from: serverHost, to: clientHost })
+      const datagram = Buffer.alloc(datagramBytesMax)
+      for (let sent = client.send(datagram); sent !== null; sent = client.send(datagram))
+        stream.receive(datagram.subarray(0, sent[0]), clientHost)
+    }
+    const stream = new QuicStream(server, { send } as unknown as UdpSocket, serverHost, clientHost, { onProgress: () => {} })
+    onTestFinished(() => void stream.destroy())
+    stream.on("error", () => {}).schedule()
+    await expect.poll(() => heardCount, { timeout: 10_000 }).toBeGreaterThan(5)
+    expect(stream.failure()).toBeUndefined()
+    isReachable = false
+    await expect.poll(() => stream.errored?.message, { timeout: 10_000 }).toBe("timed out")
   })
 })

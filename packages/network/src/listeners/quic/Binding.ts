@@ -45,6 +45,8 @@ export interface QuicheConnection {
   peerError(): ConnectionError | null
   /** DER, the peer's own first. */
   peerCertChain(): ReadonlyArray<Uint8Array> | null
+  /** The idle timeout is in milliseconds, and 0 if the peer has none. */
+  stats(): { readonly peerMaxIdleTimeout: number }
   pathStats(): ReadonlyArray<{ readonly cwnd: number }>
   pathEventNext(): { readonly type: string } | null
   retiredScidNext(): Uint8Array | null

@@ -19,7 +19,7 @@ import type { PortServer } from "../ListenerServer.js"
 import { carrySocket } from "../../sockets/SocketCarrier.js"
 import { acceptCertificate } from "../tls/TlsStage.js"
 import type { Config, Header, Host } from "./Binding.js"
-import { connectionIdBytes, datagramBytesMax, isLongHeader, loadQuiche, pingAfterMs, serverConfig } from "./Quiche.js"
+import { connectionIdBytes, datagramBytesMax, isLongHeader, loadQuiche, serverConfig } from "./Quiche.js"
 import { QuicMemory } from "./QuicMemory.js"
 import { QuicStream } from "./QuicStream.js"
 import { refusalPacket } from "./refusalPacket.js"
@@ -45,7 +45,7 @@ export class QuicServer implements PortServer {
   private readonly streamsById = new Map<string, QuicStream>()
   private readonly idsByStream = new Map<QuicStream, Set<string>>()
   private readonly tokens = new RetryTokens()
-  private timers: ReadonlyArray<NodeJS.Timeout> = []
+  private scanTimer: NodeJS.Timeout | undefined
   private config: Config
   private local: Host = { host: "", port: 0 }
 
@@ -90,10 +90,7 @@ export class QuicServer implements PortServer {
         this.gate.scan(now)
         this.home.scan(now)
       }
-      const ping = () => {
-        for (const stream of this.idsByStream.keys()) stream.keepAlive()
-      }
-      this.timers = [setInterval(scan, scanIntervalMs).unref(), setInterval(ping, pingAfterMs).unref()]
+      this.scanTimer = setInterval(scan, scanIntervalMs).unref()
       done(undefined)
     })
   }
@@ -109,7 +106,7 @@ export class QuicServer implements PortServer {
   }
 
   finish(): void {
-    for (const timer of this.timers) clearInterval(timer)
+    clearInterval(this.scanTimer)
     this.home.destroyAll()
     for (const stream of this.idsByStream.keys()) stream.destroy()
     this.udp.close()

@@ -8,7 +8,7 @@ import { Buffer } from "node:buffer"
 import type { Socket as UdpSocket } from "node:dgram"
 import { Duplex } from "node:stream"
 import type { Host, QuicheConnection } from "./Binding.js"
-import { datagramBytesMax, isLongHeader } from "./Quiche.js"
+import { datagramBytesMax, isLongHeader, pingAfterMsOf } from "./Quiche.js"
 import type { QuicMemory } from "./QuicMemory.js"
 import { acknowledgeLater, takeTurn, type TurnTaker } from "./QuicTurns.js"
 
@@ -34,7 +34,11 @@ export class QuicStream extends Duplex implements TurnTaker {
   readonly localPort: number
   /** Set once a protocol has the connection. */
   memory: QuicMemory | undefined = undefined
+  /** A packet has arrived since the timer was last armed. */
   private wasHeard = false
+  /** Known once the handshake is complete. */
+  private pingAfterMs: number | undefined = undefined
+  private pingAtMs = Number.POSITIVE_INFINITY
   /** Since packets were last sent. */
   private datagrams = 0
   /** There is more to send than an acknowledgement. */
@@ -82,20 +86,6 @@ export class QuicStream extends Duplex implements TurnTaker {
     if (error === null) return this.quic.isClosed() ? "timed out" : undefined
     const { errorCode, isApp } = error
     return !isApp && errorCode >= firstCryptoError ? `TLS alert ${errorCode - firstCryptoError}` : `QUIC error ${errorCode}`
-  }
-
-  /** Pings a peer that was not heard since the last call. */
-  keepAlive(): void {
-    if (!this.wasHeard) {
-      try {
-        this.quic.sendAckEliciting()
-        this.schedule()
-      } catch (error) {
-        // No path to the peer is left.
-        this.destroy(error as Error)
-      }
-    }
-    this.wasHeard = false
   }
 
   schedule(): void {
@@ -263,14 +253,34 @@ export class QuicStream extends Duplex implements TurnTaker {
     const inMs = this.quic.timeout()
     if (inMs === null) return
     this.memory?.onDeadline(inMs)
-    const atMs = performance.now() + inMs
+    const nowMs = performance.now()
+    if (this.wasHeard && (this.pingAfterMs !== undefined || this.quic.isEstablished())) {
+      this.pingAfterMs ??= pingAfterMsOf(this.quic)
+      this.pingAtMs = nowMs + this.pingAfterMs
+    }
+    this.wasHeard = false
+    const atMs = Math.min(nowMs + inMs, this.pingAtMs)
     if (atMs >= this.timerAtMs) return
     clearTimeout(this.timer)
     this.timerAtMs = atMs
-    this.timer = setTimeout(() => {
-      this.timerAtMs = Number.POSITIVE_INFINITY
-      this.quic.onTimeout()
-      this.schedule()
-    }, inMs + 1).unref()
+    this.timer = setTimeout(() => this.onTimer(), Math.max(0, Math.ceil(atMs - nowMs)) + 1).unref()
+  }
+
+  private onTimer(): void {
+    this.timerAtMs = Number.POSITIVE_INFINITY
+    this.quic.onTimeout()
+    if (!this.wasHeard && performance.now() >= this.pingAtMs && !this.quic.isClosed()) this.ping()
+    this.schedule()
+  }
+
+  /** One ping is enough, because quiche probes until the peer answers or the idle timeout ends the connection. */
+  private ping(): void {
+    this.pingAtMs = Number.POSITIVE_INFINITY
+    try {
+      this.quic.sendAckEliciting()
+    } catch (error) {
+      // No path to the peer is left.
+      this.destroy(error as Error)
+    }
   }
 }

@@ -8,21 +8,26 @@ import { createPrivateKey } from "node:crypto"
 import { createRequire } from "node:module"
 import type { SecureContextOptions } from "node:tls"
 import type { TlsOptions } from "../tls/TlsOptions.js"
-import type { Config, Quiche } from "./Binding.js"
+import type { Config, Quiche, QuicheConnection } from "./Binding.js"
 
 const quicPackage = "@matrixai/quic-linux-x64"
 
 export const connectionIdBytes = 20
 /** Fits the usual tunnels without discovering the path's MTU. */
 export const datagramBytesMax = 1350
-/** A peer that is silent for so long is pinged, and one that does not answer is given up after `idleTimeoutMs`. */
-export const pingAfterMs = 30_000
 const idleTimeoutMs = 120_000
+/** The upper limit keeps a client in the tables of address translators. */
+const pingAfterMsMax = 30_000
+const pingAfterMsMin = 250
 /** What a peer may send ahead of the reader, at first and at most. */
 const windowBytes = 256 * 1024
 export const windowBytesMax = 1024 * 1024
 /** Of one client over the life of its connection: quiche keeps a path for each connection id that the peer may issue, and frees none. */
 const addressesMax = 128
+
+/** A silent peer is pinged well within the idle timeout, which is the lower of both sides' values (RFC 9000, 10.1). */
+export const pingAfterMsOf = (quic: QuicheConnection): number =>
+  Math.min(pingAfterMsMax, Math.max(pingAfterMsMin, (quic.stats().peerMaxIdleTimeout || idleTimeoutMs) / 3))
 
 /** Packets of the handshake have one. */
 export const isLongHeader = (datagram: Uint8Array): boolean => ((datagram[0] ?? 0) & 0x80) !== 0
