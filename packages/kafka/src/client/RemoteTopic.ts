@@ -17,6 +17,7 @@ import { zeroUuid } from "../codec/Field.js"
 import type { BrokerConnection } from "./BrokerConnection.js"
 import { type BrokerAddress, Connections } from "./Connections.js"
 import { errorNameOf } from "./errorNameOf.js"
+import type { KnownBrokers } from "./KnownBrokers.js"
 import type { Login } from "./Login.js"
 import { resource } from "../configs/describeConfigs.js"
 
@@ -24,7 +25,7 @@ export interface RemoteTopicOptions {
   readonly dial: Dial
   readonly login: Login
   readonly clientId: string
-  readonly bootstrapBrokers: ReadonlyArray<BrokerAddress>
+  readonly brokers: KnownBrokers
   readonly topic: string
 }
 
@@ -81,12 +82,14 @@ export class RemoteTopic {
 
   /** By partition. Undefined stands for a partition that has no leader now. */
   async leaders(): Promise<ReadonlyArray<Leader | undefined>> {
-    const { brokers, topics } = await (await this.anyConnection()).call(metadata, [4, 12], {
+    const request = {
       topics: [{ name: this.name, topicId: zeroUuid }],
       allowAutoTopicCreation: false,
       includeClusterAuthorizedOperations: false,
       includeTopicAuthorizedOperations: false
-    })
+    }
+    const { brokers, topics } = await this.withAnyBroker((connection) => connection.call(metadata, [4, 12], request))
+    this.options.brokers.learn(brokers.map(({ host, port }) => ({ host, port })))
     const { errorCode, partitions } = only(topics)
     check(errorCode)
     const brokersById = new Map(brokers.map((broker) => [broker.nodeId, broker]))
@@ -95,11 +98,17 @@ export class RemoteTopic {
       .map(({ leaderId }) => brokersById.get(leaderId))
   }
 
+  /** The next request for the leaders goes to another broker. */
+  askAnotherBroker(): void {
+    this.options.brokers.rotate()
+  }
+
   /** A login that may read the topic does not always have the right to its configs. */
   async cleanupPolicy(): Promise<TopicCleanup | { readonly problem: string }> {
     const resources = [{ resourceType: resource.topic, resourceName: this.name, configurationKeys: ["cleanup.policy"] }]
     const request = { resources, includeSynonyms: false, includeDocumentation: false }
-    const { configs, errorCode } = only((await (await this.anyConnection()).call(describeConfigs, [1, 4], request)).results)
+    const { results } = await this.withAnyBroker((connection) => connection.call(describeConfigs, [1, 4], request))
+    const { configs, errorCode } = only(results)
     if (errorCode !== ErrorCode.none) return { problem: `${peer} answered ${errorNameOf(errorCode)}` }
     const policy = configs.find(({ name }) => name === "cleanup.policy")?.value ?? ""
     if (!policy.includes("compact")) return "delete"
@@ -155,16 +164,17 @@ export class RemoteTopic {
   /** By partition, for those that have one. */
   async committedOffsets(groupId: string, partitionIndexes: ReadonlyArray<number>): Promise<Map<number, Commit>> {
     const request = { groupId, topics: [{ name: this.name, partitionIndexes }], groups: [] }
-    const answer = await (await this.coordinatorOf(groupId)).call(offsetFetch, [3, 7], request)
-    check(answer.errorCode)
-    const commits = new Map<number, Commit>()
-    for (const { committedOffset, errorCode, metadata, partitionIndex } of answer.topics.flatMap(
-      ({ partitions }) => partitions
-    )) {
-      check(errorCode)
-      if (committedOffset >= 0) commits.set(partitionIndex, { offset: committedOffset, metadata: metadata ?? "" })
-    }
-    return commits
+    return this.withCoordinator(groupId, async (connection) => {
+      const answer = await connection.call(offsetFetch, [3, 7], request)
+      check(answer.errorCode)
+      const commits = new Map<number, Commit>()
+      const partitions = answer.topics.flatMap(({ partitions }) => partitions)
+      for (const { committedOffset, errorCode, metadata, partitionIndex } of partitions) {
+        check(errorCode)
+        if (committedOffset >= 0) commits.set(partitionIndex, { offset: committedOffset, metadata: metadata ?? "" })
+      }
+      return commits
+    })
   }
 
   /** Commits without joining the group. */
@@ -175,26 +185,40 @@ export class RemoteTopic {
       committedMetadata: metadata
     }))
     const request = { groupId, memberId: "", topics: [{ name: this.name, topicId: zeroUuid, partitions }] }
-    const { topics } = await (await this.coordinatorOf(groupId)).call(offsetCommit, [3, 8], request)
-    for (const { errorCode } of only(topics).partitions) check(errorCode)
+    await this.withCoordinator(groupId, async (connection) => {
+      const { topics } = await connection.call(offsetCommit, [3, 8], request)
+      for (const { errorCode } of only(topics).partitions) check(errorCode)
+    })
   }
 
   close(): void {
     this.connections.close("the connection was closed")
   }
 
-  /** After any failure the caller makes a new `RemoteTopic`, which asks again. */
-  private async coordinatorOf(groupId: string): Promise<BrokerConnection> {
-    if (this.coordinator === undefined) {
-      const request = { key: groupId, keyType: groupKey, coordinatorKeys: [] }
-      const answer = await (await this.anyConnection()).call(findCoordinator, [1, 3], request)
-      check(answer.errorCode)
-      this.coordinator = answer
+  /** After a failure, the coordinator is looked up again. */
+  private async withCoordinator<A>(groupId: string, ask: (connection: BrokerConnection) => Promise<A>): Promise<A> {
+    try {
+      this.coordinator ??= await this.findCoordinator(groupId)
+      return await ask(await this.connections.to(this.coordinator))
+    } catch (error) {
+      this.coordinator = undefined
+      throw error
     }
-    return this.connections.to(this.coordinator)
   }
 
-  private anyConnection(): Promise<BrokerConnection> {
-    return Promise.any(this.options.bootstrapBrokers.map((broker) => this.connections.to(broker)))
+  private findCoordinator(groupId: string): Promise<BrokerAddress> {
+    return this.withAnyBroker(async (connection) => {
+      const answer = await connection.call(findCoordinator, [1, 3], { key: groupId, keyType: groupKey, coordinatorKeys: [] })
+      check(answer.errorCode)
+      return answer
+    })
+  }
+
+  private async withAnyBroker<A>(ask: (connection: BrokerConnection) => Promise<A>): Promise<A> {
+    const { brokers } = this.options
+    return ask(await brokers.connect(this.connections)).catch((error) => {
+      brokers.forgetPreferred()
+      throw error
+    })
   }
 }

@@ -11,7 +11,8 @@ import { type Received, zeroUuid } from "../../codec/Field.js"
 import { resource } from "../../configs/describeConfigs.js"
 import type { SourceConfig } from "../core/copiedConfigs.js"
 import { parseAddress } from "../core/options.js"
-import { addressKey, type BrokerAddress, type Connections } from "../../client/Connections.js"
+import type { BrokerAddress, Connections } from "../../client/Connections.js"
+import { brokersMax, KnownBrokers } from "../../client/KnownBrokers.js"
 import type { BrokerConnection } from "../../client/BrokerConnection.js"
 import { sourceError } from "./SourceError.js"
 
@@ -55,8 +56,6 @@ export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K,
 
 const timestampByEnd = { start: -2, end: -1, stable: -1 } as const
 
-/** The mirror connects to every broker that the source names. */
-const brokersMax = 1024
 /** The state of every mirrored topic contains the id. */
 const clusterIdLengthMax = 255
 
@@ -79,27 +78,21 @@ function* topicsOf(topics: MetadataResponse["topics"], brokersById: ReadonlyMap<
 }
 
 export class SourceCluster {
-  private knownBrokers: ReadonlyArray<BrokerAddress> = []
-  /** The broker that answered the last request for metadata. */
-  private preferred: BrokerAddress | undefined
+  private readonly brokers: KnownBrokers
 
   constructor(
     private readonly connections: Connections,
-    private readonly bootstrapBrokers: ReadonlyArray<string>
-  ) {}
+    bootstrapBrokers: ReadonlyArray<string>
+  ) {
+    this.brokers = new KnownBrokers(bootstrapBrokers.flatMap((broker) => parseAddress(broker) ?? []))
+  }
 
   connectionTo(address: BrokerAddress, use?: "fetch" | "control"): Promise<BrokerConnection> {
     return this.connections.to(address, use)
   }
 
-  /** The last broker that answered, or else the first of all others that accepts a connection. */
-  async anyConnection(): Promise<BrokerConnection> {
-    const connection = this.preferred && (await this.connectionTo(this.preferred).catch(() => undefined))
-    if (connection !== undefined) return connection
-    const addresses = [...this.bootstrapBrokers.flatMap((broker) => parseAddress(broker) ?? []), ...this.knownBrokers]
-    const [address, first] = await Promise.any(addresses.map(async (one) => [one, await this.connectionTo(one)] as const))
-    this.preferred = address
-    return first
+  anyConnection(): Promise<BrokerConnection> {
+    return this.brokers.connect(this.connections)
   }
 
   /** Without `names`, of all topics that the login may see. */
@@ -112,7 +105,7 @@ export class SourceCluster {
       includeTopicAuthorizedOperations: false
     }
     const answer = await (await this.anyConnection()).call(metadataTable, [4, 12], request, { inSteps: true }).catch((error) => {
-      this.preferred = undefined
+      this.brokers.forgetPreferred()
       throw error
     })
     if (!answer.clusterId) throw new Error("the source has not told its cluster id")
@@ -121,13 +114,13 @@ export class SourceCluster {
     if (answer.brokers.length > brokersMax) throw new Error(`the source names more than ${brokersMax} brokers`)
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
     const { lacksLeader, topicsByName } = await finishInSteps("kafka.mirror-source-cluster", topicsOf(answer.topics, brokersById))
-    this.knownBrokers = [...brokersById.values()]
-    // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
+    const brokers = [...brokersById.values()]
+    this.brokers.learn(brokers)
     if (lacksLeader) this.distrust()
     return {
       requestedAtMs,
       clusterId: answer.clusterId,
-      brokers: this.knownBrokers,
+      brokers,
       firstBrokerId: answer.brokers[0]?.nodeId,
       topicsByName
     }
@@ -135,9 +128,7 @@ export class SourceCluster {
 
   /** The next request for metadata goes to another broker. */
   distrust(): void {
-    const { knownBrokers, preferred } = this
-    const at = knownBrokers.findIndex((broker) => preferred !== undefined && addressKey(broker) === addressKey(preferred))
-    if (knownBrokers.length > 1) this.preferred = knownBrokers[(at + 1) % knownBrokers.length]
+    this.brokers.rotate()
   }
 
   /** One offset for each partition, in their order. The broker must lead them all. */

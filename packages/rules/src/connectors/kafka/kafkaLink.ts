@@ -1,79 +1,60 @@
 /** The connection of a Kafka bridge to its remote topic, in either direction. */
-import { type Leader, RemoteTopic } from "@effectmq/kafka/client/RemoteTopic"
+import { RemoteTopic } from "@effectmq/kafka/client/RemoteTopic"
+import { KnownBrokers } from "@effectmq/kafka/client/KnownBrokers"
 import { Login } from "@effectmq/kafka/client/Login"
 import { dialSocket } from "@effectmq/network/Dial"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { keyPartition } from "@effectmq/topics/keyPartition"
 import * as Effect from "effect/Effect"
 import { bootstrapBrokersOf, loginOf } from "../../definitions/core/kafkaAccess.js"
-import { Outage } from "../../Connector.js"
 import type { Job } from "../../jobs/Job.js"
 import { Link } from "../Link.js"
 import { nodeIdentity } from "../openBucket.js"
+import { PartitionLeaders } from "./PartitionLeaders.js"
 
 export interface Connection {
   readonly cluster: RemoteTopic
   readonly remoteTopic: string
-  leaders: ReadonlyArray<Leader | undefined>
-  leadersAtMs: number
+  readonly leaders: PartitionLeaders
   isClosed: boolean
+  onClose?: () => void
 }
-
-/** New partitions are noticed after this. */
-export const leadersMsMax = 10_000
 
 export const partitionFor = (key: Buffer | undefined, partition: number, fromCount: number, toCount: number): number =>
   key === undefined || fromCount === toCount ? partition % toCount : keyPartition(key, toCount)
 
-export const refreshed = async (connection: Connection): Promise<Connection["leaders"]> => {
-  if (performance.now() - connection.leadersAtMs > leadersMsMax) {
-    connection.leaders = await connection.cluster.leaders()
-    connection.leadersAtMs = performance.now()
-  }
-  return connection.leaders
+interface Access {
+  readonly login: Login
+  readonly brokers: KnownBrokers
 }
 
-export const leaderOf = ({ leaders, remoteTopic }: Connection, partition: number): Leader => {
-  const leader = leaders[partition]
-  if (leader === undefined) throw new Outage(`partition ${partition} of ${remoteTopic} has no leader`)
-  return leader
-}
+/** All connections of a connector on one node share its login and the known brokers, until an address or a secret changes. */
+const accessByJob = new WeakMap<Job, Access & { readonly text: string }>()
 
-/** All shard groups of a node share the login of a connector, and so its token, until one of its secrets changes. */
-const loginsByJob = new WeakMap<Job, { readonly text: string; readonly login: Login }>()
-
-const sharedLogin = (job: Job, options: OptionsOf<"kafka">): Login => {
-  const given = loginOf(options)
-  const [text, known] = [JSON.stringify(given), loginsByJob.get(job)]
-  if (known?.text === text) return known.login
+const sharedAccess = (job: Job, options: OptionsOf<"kafka">): Access => {
+  const [given, bootstrapBrokers] = [loginOf(options), bootstrapBrokersOf(options)]
+  const [text, known] = [JSON.stringify([given, bootstrapBrokers]), accessByJob.get(job)]
+  if (known?.text === text) return known
   const aws = {
     credentials: () => Effect.runPromise(nodeIdentity(job.host.nodeSettings)),
     onFailure: (error: unknown) => job.note(`the AWS credentials cannot be renewed: ${String(error)}`)
   }
   const login = new Login(given, { aws, resolve: async (secret) => secret })
-  loginsByJob.set(job, { text, login })
-  return login
+  const access = { text, login, brokers: new KnownBrokers(bootstrapBrokers) }
+  accessByJob.set(job, access)
+  return access
 }
 
 export const kafkaLink = (job: Job, options: OptionsOf<"kafka">) =>
   Link.make<Connection>(() => {
-    const cluster = new RemoteTopic({
-      dial: dialSocket,
-      login: sharedLogin(job, options),
-      clientId: `effectmq-${job.name}`,
-      bootstrapBrokers: bootstrapBrokersOf(options),
-      topic: options.remoteTopic
-    })
-    const connection: Connection = {
-      cluster,
-      remoteTopic: options.remoteTopic,
-      leaders: [],
-      leadersAtMs: Number.NEGATIVE_INFINITY,
-      isClosed: false
-    }
+    const { brokers, login } = sharedAccess(job, options)
+    const { remoteTopic } = options
+    const cluster = new RemoteTopic({ dial: dialSocket, login, brokers, clientId: `effectmq-${job.name}`, topic: remoteTopic })
+    const connection: Connection = { cluster, remoteTopic, leaders: new PartitionLeaders(cluster), isClosed: false }
     const close = () => {
       connection.isClosed = true
       cluster.close()
+      connection.onClose?.()
     }
     return { ready: Promise.resolve(connection), close }
   })

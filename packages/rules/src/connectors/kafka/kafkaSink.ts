@@ -10,12 +10,14 @@ import {
   type LogRecord,
   type Objection,
   Outage,
+  outageOf,
   type Outcomes,
   Refusal
 } from "../../Connector.js"
 import type { Job } from "../../jobs/Job.js"
 import { errorNameOf } from "@effectmq/kafka/client/errorNameOf"
-import { type Connection, kafkaLink, leaderOf, partitionFor, refreshed } from "./kafkaLink.js"
+import { type Connection, kafkaLink, partitionFor } from "./kafkaLink.js"
+import { noLeader } from "./PartitionLeaders.js"
 
 /** The cluster objects to one of the records. */
 const rejecting: ReadonlySet<string> = new Set([
@@ -31,29 +33,27 @@ export const kafkaSink = (job: Job, options: OptionsOf<"kafka">) =>
     const link = yield* kafkaLink(job, options)
 
     const send = async (connection: Connection, { name, partition, records }: Batch, outcomes: Outcomes): Promise<Objection> => {
-      const [fromCount, toCount] = [partitionsOf(name), (await refreshed(connection)).length]
+      const leaders = await connection.leaders.get()
+      const [fromCount, toCount] = [partitionsOf(name), leaders.length]
       const recordsByPartition = new Map<number, Array<LogRecord>>()
       for (const record of records) {
         const to = partitionFor(record.key, partition, fromCount, toCount)
         if (recordsByPartition.get(to)?.push(record) === undefined) recordsByPartition.set(to, [record])
       }
       const produce = async ([to, some]: readonly [number, ReadonlyArray<LogRecord>]): Promise<Objection> => {
-        if (connection.leaders[to] === undefined) return new Outage(`partition ${to} of ${options.remoteTopic} has no leader`)
+        const leader = leaders[to]
+        if (leader === undefined) return noLeader(options.remoteTopic, to)
         const builder = new RecordBatchBuilder()
         for (const one of some) builder.append(one.timestampMs, one.key, one.value, one.encodedHeaders ?? one.headers)
-        const errorCode = await connection.cluster.produce(leaderOf(connection, to), to, builder.finish())
+        const errorCode = await connection.cluster.produce(leader, to, builder.finish())
         if (errorCode === 0) return void outcomes.stored(some)
         const reason = `the Kafka cluster answered ${errorNameOf(errorCode)}`
         return rejecting.has(errorNameOf(errorCode)) ? new Refusal(reason) : new Outage(reason)
       }
-      // A failure closes all connections, so the answers of the other leaders are awaited first.
-      const objections = (await Promise.allSettled(Array.from(recordsByPartition, produce))).map((result) => {
-        if (result.status === "rejected") throw result.reason
-        return result.value
-      })
+      // A rejection would make the link close the connections to all leaders, on which other partitions have requests in flight.
+      const objections = await Promise.all(Array.from(recordsByPartition, (entry) => produce(entry).catch(outageOf)))
       const outage = objections.find((objection) => objection instanceof Outage)
-      // A leader may have changed. The connections stay open, because other partitions have requests in flight.
-      if (outage !== undefined) connection.leadersAtMs = Number.NEGATIVE_INFINITY
+      if (outage !== undefined) await connection.leaders.doubt()
       return outage ?? objections.find((objection) => objection !== undefined)
     }
 

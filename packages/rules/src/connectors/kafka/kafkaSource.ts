@@ -7,19 +7,19 @@ import { topicOf } from "@effectmq/metadata/core/image/Image"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as RecordBatch from "@effectmq/schemas/record/RecordBatch"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { groupBy } from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { CopyPosition } from "../../positions/core/copyPositions.js"
 import { slicesOf } from "@effectmq/runtime/scheduler/inSteps"
 import { awaitsCleanup, isCopyBy } from "../../definitions/core/copyMarks.js"
-import { attempt, type Connector, Outage } from "../../Connector.js"
+import { attempt, type Connector, Outage, outageOf } from "../../Connector.js"
 import type { CopyTarget } from "../../positions/CopyTarget.js"
 import type { Job } from "../../jobs/Job.js"
-import type { Fetched } from "@effectmq/kafka/client/RemoteTopic"
+import type { Fetched, Leader } from "@effectmq/kafka/client/RemoteTopic"
 import { errorNameOf } from "@effectmq/kafka/client/errorNameOf"
 import { type CopiedRecord, KafkaPositions, remoteRecordOf } from "./KafkaPositions.js"
 import { batchesOf, cursorOf } from "./kafkaBatches.js"
-import { type Connection, kafkaLink, leaderOf, leadersMsMax, partitionFor, refreshed } from "./kafkaLink.js"
+import { type Connection, kafkaLink, partitionFor } from "./kafkaLink.js"
+import { type CopyResults, LeaderFetchers } from "./LeaderFetchers.js"
 
 /** Records and headers that are stored here in one turn. */
 const partsPerTurnMax = 2000
@@ -58,14 +58,15 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
     /** Stores the records from the position on, and returns the position after them. */
     const take = async (
       connection: Connection,
-      topic: string,
+      leader: Leader,
+      remoteCount: number,
       fetched: Fetched,
       position: CopyPosition
     ): Promise<CopyPosition> => {
       const from = position.next
       const { errorCode, partition } = fetched
       if (errorNameOf(errorCode) === "OFFSET_OUT_OF_RANGE") {
-        const start = await connection.cluster.startOffset(leaderOf(connection, partition), partition)
+        const start = await connection.cluster.startOffset(leader, partition)
         tally.skipped += Math.max(0, start - from)
         job.note(`partition ${partition} of ${remoteTopic} has no offset ${from}: it is read from ${start}`)
         return { next: start }
@@ -84,7 +85,7 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
         while (cursor?.next() === true) {
           if (cursor.offset < next) continue
           last = { key: cursor.key, offset: cursor.offset, timestampMs: cursor.timestampMs, value: cursor.value }
-          open.push(store(topic, partition, connection.leaders.length, cursor).catch((error) => error))
+          open.push(store(intoTopic, partition, remoteCount, cursor).catch((error) => error))
           if ((parts += 1 + cursor.headerCount) >= partsPerTurnMax) await settle()
         }
         next = Math.max(next, RecordBatch.batchEndOffset(batch))
@@ -94,63 +95,66 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
     }
 
     /** A topic that was created for this connector gets the partitions and the cleanup policy of the remote topic. */
-    const adaptTopic = async ({ cluster, leaders }: Connection): Promise<void> => {
+    const adaptTopic = async ({ cluster }: Connection, remoteCount: number): Promise<void> => {
       const topic = topicOf(job.host.metadata.image(), job.tenant, intoTopic)
       if (topic === undefined || !isCopyBy(topic, job.name)) return
       const policy = awaitsCleanup(topic) ? await cluster.cleanupPolicy() : undefined
       if (typeof policy === "object") job.note(`the cleanup policy of ${remoteTopic} cannot be read: ${policy.problem}`)
       const cleanup = typeof policy === "string" ? policy : undefined
-      if (cleanup === undefined && topic.partitions >= leaders.length) return
-      const problem = await job.host.adaptCopy(topic, { partitions: leaders.length, cleanup })
+      if (cleanup === undefined && topic.partitions >= remoteCount) return
+      const problem = await job.host.adaptCopy(topic, { partitions: remoteCount, cleanup })
       if (problem !== undefined) job.note(problem)
     }
 
-    /** Each leader is asked for all its partitions at once. The first in a request gets the most, so they take turns at the front. */
-    const copy = async (connection: Connection, working: () => void, lags: Map<number, number>): Promise<never> => {
+    /** With more local partitions, the shard groups divide the remote ones anew, and this feed is replaced. */
+    const isOutdated = (): boolean => target !== undefined && partitionsOf(intoTopic) !== target.topic.partitions
+
+    /** Copies this shard group's partitions until the number of partitions changes on either side. */
+    const copyPartitions = async (connection: Connection, remoteCount: number, working: () => void): Promise<void> => {
       const stored = new KafkaPositions(job, connection, group, target)
-      const positions = new Map<number, CopyPosition>()
-      const positionOf = (partition: number) => positions.get(partition) as CopyPosition
-      const follow = async (partitions: Array<number>, untilMs: number) => {
-        const leader = leaderOf(connection, partitions[0])
-        do {
-          partitions.push(partitions.shift() as number)
-          const moved = new Map<number, CopyPosition>()
-          const offsets = partitions.map((partition) => [partition, positionOf(partition).next] as const)
-          const takeOne = async (fetched: Fetched) => {
-            const before = positionOf(fetched.partition)
-            const after = await take(connection, intoTopic, fetched, before)
-            positions.set(fetched.partition, after)
-            lags.set(fetched.partition, Math.max(0, fetched.stableOffset - after.next))
-            if (after.next !== before.next) moved.set(fetched.partition, after)
-          }
-          const answers = await connection.cluster.fetch(leader, offsets)
-          for (const some of slicesOf(answers, partitionsAtOnce)) {
-            for (const result of await Promise.allSettled(some.map(takeOne)))
-              if (result.status === "rejected") throw result.reason
-          }
-          await stored.save(moved)
+      const savedAtMsByPartition = new Map<number, number>()
+      const startedAtMs = performance.now()
+      const copyFetch = async (leader: Leader, positions: ReadonlyMap<number, CopyPosition>): Promise<CopyResults> => {
+        const results = new Map<number, CopyPosition | Outage>()
+        const unsaved = new Map<number, CopyPosition>()
+        const takeOne = async (fetched: Fetched) => {
+          const { partition, stableOffset } = fetched
+          const before = positions.get(partition)
+          if (before === undefined) return
+          const after = await take(connection, leader, remoteCount, fetched, before).catch(outageOf)
+          results.set(partition, after)
+          if (after instanceof Outage) return
           working()
-        } while (performance.now() < untilMs && !connection.isClosed)
+          lags.set(partition, Math.max(0, stableOffset - after.next))
+          const nowMs = performance.now()
+          if (after.next === before.next && nowMs - (savedAtMsByPartition.get(partition) ?? startedAtMs) < commitEveryMs) return
+          unsaved.set(partition, after)
+          savedAtMsByPartition.set(partition, nowMs)
+        }
+        const offsets = Array.from(positions, ([partition, { next }]) => [partition, next] as const)
+        for (const some of slicesOf(await connection.cluster.fetch(leader, offsets), partitionsAtOnce))
+          await Promise.all(some.map(takeOne))
+        await stored.save(unsaved)
+        return results
       }
-      for (let [remoteCount, committedAtMs] = [0, performance.now()]; !connection.isClosed;) {
-        const leaders = await refreshed(connection)
-        if (leaders.length !== remoteCount) await adaptTopic(connection)
-        remoteCount = leaders.length
-        // With more local partitions, the shard groups divide the remote ones anew, and this feed is replaced.
-        const isOutdated = target !== undefined && partitionsOf(intoTopic) !== target.topic.partitions
-        const own = isOutdated ? [] : [...leaders.keys()].filter((partition) => target?.has(partition) !== false)
-        const added = own.filter((partition) => !positions.has(partition))
-        if (added.length > 0) for (const [partition, position] of await stored.resume(added)) positions.set(partition, position)
-        if (performance.now() - committedAtMs > commitEveryMs) {
-          await stored.save(positions)
-          committedAtMs = performance.now()
-        }
-        if (own.length === 0) {
-          working()
-          await new Promise((resolve) => setTimeout(resolve, leadersMsMax).unref())
-        }
-        const byLeader = groupBy(own, (partition) => String(leaderOf(connection, partition).nodeId))
-        await Promise.all(Object.values(byLeader).map((partitions) => follow(partitions, connection.leadersAtMs + leadersMsMax)))
+      const wasOutdated = isOutdated()
+      const all = Array.from({ length: remoteCount }, (_, partition) => partition)
+      const own = wasOutdated ? [] : all.filter((partition) => target?.has(partition) !== false)
+      if (own.length === 0) working()
+      const fetchers = new LeaderFetchers(job, connection, own, {
+        resume: (leader, partitions) => stored.resume(leader, partitions),
+        copy: copyFetch,
+        isCurrent: (leaders) => leaders.length === remoteCount && isOutdated() === wasOutdated
+      })
+      connection.onClose = () => fetchers.wake()
+      await fetchers.run().finally(() => stored.close())
+    }
+
+    const copy = async (connection: Connection, working: () => void): Promise<never> => {
+      while (!connection.isClosed) {
+        const remoteCount = (await connection.leaders.get()).length
+        await adaptTopic(connection, remoteCount)
+        await copyPartitions(connection, remoteCount, working)
       }
       throw new Outage("the connection was closed")
     }
@@ -162,7 +166,7 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
       () => Effect.sync(() => tally.lags.delete(lag))
     )
     const copying: Connector = {
-      feed: (working) => attempt(() => link.use((connection) => copy(connection, working, lags), 0))
+      feed: (working) => attempt(() => link.use((connection) => copy(connection, working), 0))
     }
     return copying
   })
