@@ -3,6 +3,7 @@
  */
 import { connect, isIP } from "node:net"
 import { connect as connectWithTls } from "node:tls"
+import { tcpKeepAliveMs } from "@effectmq/runtime/clock/tcpKeepAliveMs"
 import { lookupInTurn } from "./sockets/lookupInTurn.js"
 
 export interface DialTarget {
@@ -43,7 +44,7 @@ export const dialSocket: Dial = ({ host, port, tls }, handler) => {
           ...(isIP(host) === 0 && { servername: host })
         })
   let reason = "the connection was closed"
-  socket.setNoDelay(true)
+  socket.setNoDelay(true).setKeepAlive(true, tcpKeepAliveMs)
   socket.on("data", (chunk: Buffer) => handler.onData(chunk))
   socket.on("error", (error: NodeJS.ErrnoException) => {
     reason = error.message || (error.code ?? reason)

@@ -6,6 +6,7 @@
  */
 import net from "node:net"
 import tls from "node:tls"
+import { tcpKeepAliveMs } from "@effectmq/runtime/clock/tcpKeepAliveMs"
 import kafkajs, { type Admin, type Kafka, type Producer, type SASLOptions } from "kafkajs"
 import { AccessDenied, Refused, Unavailable } from "../ClientError.js"
 import {
@@ -82,7 +83,10 @@ export class KafkaSession<T extends { connect(): Promise<void>; disconnect(): Pr
           const secure = runtime.tls && { host, port, ...(net.isIP(host) === 0 && { servername: host }), ...runtime.tls }
           const socket = secure ? tls.connect(secure, onConnect) : net.connect({ host, port }, onConnect)
           this.sockets.add(socket)
-          return socket.setNoDelay(true).once("close", () => this.sockets.delete(socket))
+          return socket
+            .setNoDelay(true)
+            .setKeepAlive(true, tcpKeepAliveMs)
+            .once("close", () => this.sockets.delete(socket))
         }
       })
     )

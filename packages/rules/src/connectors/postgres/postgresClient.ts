@@ -1,4 +1,5 @@
 /** Opens the connection that the URL of a PostgreSQL connector describes. As in libpq, the first host that is suitable is used. */
+import { tcpKeepAliveMs } from "@effectmq/runtime/clock/tcpKeepAliveMs"
 import pg from "pg"
 import { type PostgresHost, type PostgresTls, type PostgresUrl, parsePostgresUrl } from "../../definitions/core/PostgresUrl.js"
 import { Outage, outageOf } from "../../Connector.js"
@@ -41,7 +42,8 @@ const clientOf = (url: PostgresUrl, host: PostgresHost, hasTls: boolean, connect
     application_name: url.applicationName ?? `effectmq ${connector}`,
     // Rows that cannot share a statement are sent without a round trip for each.
     pipeline: true,
-    keepAlive: true
+    keepAlive: true,
+    keepAliveInitialDelayMillis: tcpKeepAliveMs
   }
   return new pg.Client(config)
 }

@@ -1,4 +1,5 @@
 /** The connection of a shovel to another broker. */
+import { tcpKeepAliveMs } from "@effectmq/runtime/clock/tcpKeepAliveMs"
 import { type ChannelModel, type ConfirmChannel, connect } from "amqplib"
 import { readExactHeaders } from "./exactHeaders.js"
 import type { Dial } from "../Link.js"
@@ -17,7 +18,14 @@ export const dialAmqp =
     const address = new URL(url)
     if (!address.searchParams.has("heartbeat")) address.searchParams.set("heartbeat", "15")
     const abort = new AbortController()
-    const socketOptions = { timeout: 15_000, noDelay: true, signal: abort.signal }
+    // The URL can turn the heartbeats off.
+    const socketOptions = {
+      timeout: 15_000,
+      noDelay: true,
+      keepAlive: true,
+      keepAliveDelay: tcpKeepAliveMs,
+      signal: abort.signal
+    }
     // While the destination is down, the shovel gives its messages back again and again. That must not use up their delivery limit.
     const connecting = connect(address.href, { ...socketOptions, clientProperties: { effectmq_counts_failures_only: true } })
     const ready = connecting.then(async (connection) => {
