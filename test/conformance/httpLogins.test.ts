@@ -97,6 +97,17 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     expect(service.requests).toContainEqual(expect.objectContaining({ resource: "exchange", name: "front", permission: "write" }))
   })
 
+  it("lets only a user with the tag impersonator publish with another user's name", async () => {
+    override = (path, { username }) => (path.endsWith("user") && username === "gateway" ? "allow impersonator" : undefined)
+    const publishAs = async (username: string) => {
+      const channel = await (await amqp(username))()
+      channel.publish("amq.fanout", "", Buffer.from(""), { userId: "carol" })
+      await channel.waitForConfirms()
+    }
+    await publishAs("gateway")
+    await expect(publishAs("ann")).rejects.toThrow()
+  })
+
   it("decides the links of AMQP 1.0", async () => {
     const login = { host: "127.0.0.1", port: broker.amqpPort, username: "bob", password: "right", reconnect: false }
     const connection = rhea.create_container().connect(login)

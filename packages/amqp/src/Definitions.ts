@@ -3,6 +3,7 @@
  * metadata; `layerMemory` forgets them with its process.
  */
 import type { AmqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
+import type { Principal } from "@effectmq/security/Authenticator"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -40,6 +41,8 @@ export interface DefinitionsService {
   tenants(): ReadonlyArray<string>
   /** Those that have a user of this name. */
   tenantsOfUser(name: string): ReadonlyArray<string>
+  /** Whether the user may publish with another user's name in `user_id`. Absent: false. */
+  mayImpersonate?(principal: Principal): boolean
   /** Clients that may be connected to the tenant; undefined: no limit. */
   connectionsMax(tenant: string): number | undefined
   /** Queues that the tenant may have; undefined: no limit. */

@@ -15,6 +15,7 @@ import { Controller } from "@effectmq/metadata/Controller"
 import { type Image, nameKey } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { mayImpersonate } from "@effectmq/security/acl/Roles"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
@@ -174,6 +175,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const { tenantsById, usersByName } = metadata.image()
       return [...tenantsById.keys()].filter((tenant) => usersByName.has(`${tenant}/${name}`))
     },
+    mayImpersonate: (principal) => mayImpersonate(metadata.image(), principal),
     connectionsMax: (tenant) => metadata.image().tenantsById.get(tenant)?.quota.connectionsMax,
     queuesMax: (tenant) => hostLimitsOf(metadata.image(), tenant)?.queuesMax,
     userLimits: (name) => userLimitsOf(metadata.image(), name),

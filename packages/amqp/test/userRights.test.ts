@@ -4,6 +4,7 @@ import { aclOf, emptyImage, withAcl } from "@effectmq/metadata/core/image/Image"
 import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { rightsReader } from "../src/admin/rights/userRights.js"
@@ -22,6 +23,7 @@ it.each<[AclRule["who"], boolean]>([
   const rightsOf = rightsReader.pipe(
     Effect.provideService(Metadata, { image: () => image } as never),
     Effect.provideService(ServerSettings, { live: { current: { "auth.defaultAcl": "allow" } } } as never),
+    Effect.provideService(Authorizer, { usesAcl: true, permissions: () => ({ publish: () => false, subscribe: () => false }) }),
     Effect.runSync
   )
   expect(rightsOf({ tenant, name: "ann", superuser: false, updatedAtMs: 0 }).permission !== null).toBe(hasAll)

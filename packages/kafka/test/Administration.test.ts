@@ -4,6 +4,7 @@
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import type { AclAction, AclOperation } from "@effectmq/schemas/metadata/AclRule"
+import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -19,7 +20,7 @@ it("a superuser without a name administers its tenant only; the client of an ope
   ).pipe(
     Effect.provide(layer(undefined)),
     Effect.provide(MetadataStore.layerMemory()),
-    Effect.provide([Meters.layerMemory, AuditLog.layerNone])
+    Effect.provide([Meters.layerMemory, AuditLog.layerNone, AclAuthorizer.layerAllowAll])
   )
   expect(await Effect.runPromise(rights)).toEqual([
     [true, false],

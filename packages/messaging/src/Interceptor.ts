@@ -122,6 +122,15 @@ export interface Interceptor {
   explain?(source: MessageSource, message: MessageView): ReadonlyArray<Finding>
 }
 
+/** An interceptor that fails here counts as active. The pipeline asks it again for each message, and then logs and refuses. */
+export const isActive = (one: Interceptor): boolean => {
+  try {
+    return one.isActive?.() !== false
+  } catch {
+    return true
+  }
+}
+
 export interface Finding {
   /** The name of the check, such as `schema readings`. */
   readonly name: string

@@ -1,6 +1,7 @@
 /** What users may have of each other's sessions, and what becomes of a client whose rights change. */
 import { intersects } from "@effectmq/security/acl/core/FilterRelation"
 import type { RightsChange } from "@effectmq/security/core/RightsChange"
+import { guardedAuthorizer } from "@effectmq/security/login/guardedAuthorizer"
 import type { RightsLoss } from "@effectmq/security/login/Rights"
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
@@ -247,4 +248,60 @@ describe("rights that ended while nobody looked", () => {
     const told = world.lines.filter(({ message }) => message === "publish refused")
     expect(told[0]?.fields).toMatchObject({ clientId: "a", topic: "secret/1", reason: "0x87" })
   })
+})
+
+describe("a subscription that is allowed in part", () => {
+  const partly = () => {
+    const isOpen = (topic: string) => topic.startsWith("open/")
+    const permissions = { publish: () => true, subscribe: isOpen, subscribesInPart: (filter: string) => filter === "#" }
+    return MqttWorld.make({ permissions })
+  }
+
+  it.each([0, 1, 2] as const)("gets only the readable retained and live messages of QoS %i", async (qos) => {
+    const world = await partly()
+    const publisher = world.connect("p")
+    let messageId = 0
+    const publish = (topic: string, retain: boolean) => publisher.publish(topic, topic, { qos, retain, messageId: ++messageId })
+    for (const topic of ["secret/kept", "open/kept"]) publish(topic, true)
+    const reader = world.connect("r")
+    expect(reader.subscribe("#", { qos }).map(({ cmd, topic }) => topic ?? cmd)).toEqual(["suback", "open/kept"])
+    for (const topic of ["secret/live", "open/live"]) publish(topic, false)
+    expect(payloads(reader)).toEqual(["open/live"])
+  })
+
+  it("gets only the readable messages that have waited for it, also after a crash", async () => {
+    const world = await partly()
+    const reader = world.connect("r", persistent)
+    reader.subscribe("#", { qos: 1 })
+    reader.cut()
+    const publisher = world.connect("p")
+    for (const [at, topic] of ["secret/1", "open/1", "secret/2"].entries())
+      publisher.publish(topic, topic, { qos: 1, messageId: at + 1 })
+    expect(payloads((await world.crash()).connect("r", persistent))).toEqual(["open/1"])
+  })
+
+  it("is refused if it is shared", async () => {
+    expect((await partly()).connect("r").subscribe("$share/g/#")).toMatchObject([{ granted: [0x87] }])
+  })
+})
+
+it("while a user's own authorizer fails, nothing is acknowledged and no waiting message is lost", async () => {
+  let isLocked = false
+  const may = () => {
+    if (isLocked) throw new Error("the database is locked")
+    return true
+  }
+  const authorizer = guardedAuthorizer({ permissions: () => ({ publish: may, subscribe: may }) }, () => {})
+  const principal = { tenant: "default", user: undefined, superuser: false }
+  const world = await MqttWorld.make({ permissions: authorizer.permissions({ principal, clientId: "", address: "" }) })
+  const reader = world.connect("r", persistent)
+  reader.subscribe("a/#", { qos: 1 })
+  reader.cut()
+  const publisher = world.connect("p")
+  publisher.publish("a/1", "waits", { qos: 1, messageId: 1 })
+  isLocked = true
+  expect(publisher.publish("a/2", "refused", { qos: 1, messageId: 2 })).toMatchObject([{ cmd: "disconnect", reasonCode: 0x89 }])
+  expect(world.connect("r", persistent).closed).toBe(true)
+  isLocked = false
+  expect(payloads(world.connect("r", persistent))).toEqual(["waits"])
 })

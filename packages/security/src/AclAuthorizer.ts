@@ -12,15 +12,18 @@ import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { aclOf, type Image, userOf } from "@effectmq/metadata/core/image/Image"
+import { topicsWithFilter } from "@effectmq/metadata/core/image/topicSummaries"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"
-import { Authorizer, type Denial, type Permissions, type Subject } from "./Authorizer.js"
+import { Authorizer, type AuthorizerService, type Denial, type Permissions, type Subject } from "./Authorizer.js"
 import {
+  allowsPart,
   deliveredFilter,
+  forbids,
   judgeName,
   judgeOperation,
   judgeOtherSide,
@@ -34,6 +37,7 @@ import {
   type SubjectRule
 } from "./acl/core/AclRules.js"
 import { aclChanges } from "./acl/core/aclChanges.js"
+import { closedTopicOfQueue, isClosed, keepsOutOfStream, withBoundTopicsClosed } from "./acl/core/closedResources.js"
 import { isConnectorTopic, mayBeConnectorTopic } from "./acl/core/connectorTopics.js"
 import { DecisionCache } from "./acl/core/DecisionCache.js"
 import { KeyRules } from "./acl/core/KeyRules.js"
@@ -41,7 +45,8 @@ import { aclGrantsSomeWrite, grantsByAction } from "./acl/core/kafkaOperations.j
 import type { ValidityClock } from "./acl/core/ValidityClock.js"
 import { Successors } from "./acl/Successors.js"
 import { Timetable } from "./acl/Timetable.js"
-import { rolesOf } from "./acl/Roles.js"
+import { isLimitedByToken, rolesOf } from "./acl/Roles.js"
+import { asBuiltIn } from "./core/PartGuard.js"
 
 export interface AclAuthorizerOptions {
   /** The decision if no rule matches and the tenant has no default of its own. */
@@ -71,6 +76,7 @@ class AclPermissions implements Permissions {
   /** An idle client keeps only the identities of the image and the rules that it last saw. */
   private imageIdentity = 0
   private aclIdentity = 0
+  private boundTopicsIdentity = 0
   private options: AclAuthorizerOptions | undefined
   private clock: ValidityClock | undefined
   private tenant: Tenant | undefined
@@ -79,10 +85,13 @@ class AclPermissions implements Permissions {
   private keyRules: KeyRules | undefined
   private superuser = false
   private allowedByDefault = false
+  /** Whether Kafka's ACLs make exceptions from a default of allow. */
+  private hasClosedResources = false
   /** Each cache is created on first use. Most clients need one of them, or none. */
   private plain: DecisionCache | undefined
   private retained: DecisionCache | undefined
   private names: DecisionCache | undefined
+  private received: DecisionCache | undefined
   private dotted: DecisionCache | undefined
 
   constructor(
@@ -93,11 +102,11 @@ class AclPermissions implements Permissions {
   publish(topic: string, retain: boolean): boolean {
     this.follow()
     // Without rules there is nothing to remember, and a client with many topics would only churn the cache.
-    if (this.superuser || (this.rules.length === 0 && this.defaultFor(topic))) return true
+    if (this.superuser || (this.rules.length === 0 && !this.hasClosedResources && this.defaultFor(topic))) return true
     const cache = retain ? (this.retained ??= this.newCache()) : (this.plain ??= this.newCache())
     let allowed = cache.get(topic)
     if (allowed === undefined) {
-      const verdict = judgePublish(this.rules, publishedTopic(topic), retain, this.defaultFor(topic))
+      const verdict = judgePublish(this.rules, publishedTopic(topic), retain, this.defaultFor(publishedTopic(topic)))
       allowed = verdict.allowed
       if (!mayBeConnectorTopic(topic)) cache.set(topic, allowed)
       if (!allowed) this.denied("publish", topic, verdict.rule)
@@ -127,12 +136,36 @@ class AclPermissions implements Permissions {
   subscribe(filter: string): boolean {
     this.follow()
     if (this.superuser) return true
-    const verdict = judgeSubscribe(this.rules, deliveredFilter(filter), this.defaultFor(filter))
+    const verdict = judgeSubscribe(this.rules, deliveredFilter(filter), this.defaultFor(deliveredFilter(filter)))
     if (!verdict.allowed) {
       this.shared.deniedSubscribes.value += 1
       this.denied("subscribe", filter, verdict.rule)
     }
     return verdict.allowed
+  }
+
+  subscribesInPart(filter: string): boolean {
+    this.follow()
+    if (this.superuser || this.rules.length === 0) return false
+    const byDefault = this.defaultFor(filter)
+    return !judgeSubscribe(this.rules, filter, byDefault).allowed && allowsPart(this.rules, filter, byDefault)
+  }
+
+  receives(topic: string): boolean {
+    this.follow()
+    if (this.superuser) return true
+    this.received ??= this.newCache()
+    let allowed = this.received.get(topic)
+    if (allowed === undefined) {
+      allowed = judgeSubscribe(this.rules, topic, this.defaultFor(topic)).allowed
+      if (!mayBeConnectorTopic(topic)) this.received.set(topic, allowed)
+    }
+    return allowed
+  }
+
+  forbids(filter: string): boolean {
+    this.follow()
+    return !this.superuser && forbids(this.rules, filter)
   }
 
   name(action: "publish" | "subscribe" | "configure", name: string): boolean {
@@ -142,8 +175,8 @@ class AclPermissions implements Permissions {
     this.names ??= this.newCache()
     const known = this.names.get(key)
     if (known !== undefined) return known
-    const { allowed, rule } = judgeName(this.rules, action, name, this.allowedByDefault)
-    this.names.set(key, allowed)
+    const { allowed, rule } = judgeName(this.rules, action, name, this.defaultForName(action, name))
+    if (this.closedTopicOf(name) === undefined) this.names.set(key, allowed)
     if (!allowed) this.denied(action, name, rule)
     return allowed
   }
@@ -189,7 +222,7 @@ class AclPermissions implements Permissions {
 
   grantsByAction(action: "publish" | "subscribe", topic?: string): boolean {
     this.follow()
-    return this.superuser || grantsByAction(this.rules, action, topic, this.allowedByDefault)
+    return this.superuser || grantsByAction(this.rules, action, topic, this.allowedByDefault && !this.isClosed(topic))
   }
 
   writesSomeTopic(): boolean {
@@ -220,17 +253,38 @@ class AclPermissions implements Permissions {
       grantsByAction: (action, topic) => this.grantsByAction(action, topic),
       writesSomeTopic: () => this.writesSomeTopic(),
       allowsByDefault: () => this.allowsByDefault(),
-      name: (action, name) => superuser || judgeName(rules, action, name, this.allowedByDefault).allowed,
+      name: (action, name) => superuser || judgeName(rules, action, name, this.defaultForName(action, name)).allowed,
       deniesTopic: (action, topic) => !superuser && !judgeOtherSide(rules, "topic", action, topic).allowed,
       deniesName: (action, name) => !superuser && !judgeOtherSide(rules, "name", action, name).allowed,
-      publish: (topic, retain) => superuser || judgePublish(rules, publishedTopic(topic), retain, this.defaultFor(topic)).allowed,
-      subscribe: (filter) => superuser || judgeSubscribe(rules, deliveredFilter(filter), this.defaultFor(filter)).allowed
+      publish: (topic, retain) =>
+        superuser || judgePublish(rules, publishedTopic(topic), retain, this.defaultFor(publishedTopic(topic))).allowed,
+      subscribe: (filter) =>
+        superuser || judgeSubscribe(rules, deliveredFilter(filter), this.defaultFor(deliveredFilter(filter))).allowed
     }
   }
 
   /** Only a rule opens a connector's topics: what is written there is sent with its credentials, and what is read came from anywhere. */
   private defaultFor(topic: string): boolean {
-    return this.allowedByDefault && !isConnectorTopic(this.shared.metadata.image(), this.subject.principal.tenant, topic)
+    if (!this.allowedByDefault || this.isClosed(topic)) return false
+    return !isConnectorTopic(this.shared.metadata.image(), this.subject.principal.tenant, topic)
+  }
+
+  private defaultForName(action: "publish" | "subscribe" | "configure", name: string): boolean {
+    const topic = this.closedTopicOf(name)
+    if (topic === undefined) return this.allowedByDefault
+    return !keepsOutOfStream(this.shared.metadata.image(), this.subject.principal.tenant, this.rules, action, topic)
+  }
+
+  private isClosed(name: string | undefined): boolean {
+    return this.hasClosedResources && name !== undefined && isClosed(this.acl, name)
+  }
+
+  private closedTopicOf(queue: string): string | undefined {
+    return this.hasClosedResources ? closedTopicOfQueue(this.acl, queue) : undefined
+  }
+
+  private get acl() {
+    return aclOf(this.shared.metadata.image(), this.subject.principal.tenant)
   }
 
   /** Applies the metadata's changes since the last call. */
@@ -255,25 +309,33 @@ class AclPermissions implements Permissions {
       principal.user === undefined || principal.external !== undefined
         ? undefined
         : userOf(image, principal.tenant, principal.user)
-    if (sameOptions && objectIdOf(acl) === this.aclIdentity && tenant === this.tenant && user === this.user) return
+    const boundTopicsIdentity = acl.resources.hasTopics ? objectIdOf(topicsWithFilter(image)) : 0
+    const sameRules = objectIdOf(acl) === this.aclIdentity && boundTopicsIdentity === this.boundTopicsIdentity
+    if (sameOptions && sameRules && tenant === this.tenant && user === this.user) return
+    this.boundTopicsIdentity = boundTopicsIdentity
     this.aclIdentity = objectIdOf(acl)
     this.tenant = tenant
     this.user = user
-    this.allowedByDefault = (this.subject.defaultEffect ?? tenant?.aclDefault ?? options.defaultEffect) === "allow"
-    const { address, clientId, isAnybody, isAway, virtualHost } = this.subject
+    const usual = isLimitedByToken(principal) ? "deny" : (tenant?.aclDefault ?? options.defaultEffect)
+    this.allowedByDefault = (this.subject.defaultEffect ?? usual) === "allow"
+    // A subject's own default of allow stands for a grant by a login service, which counts like a rule.
+    this.hasClosedResources = this.allowedByDefault && this.subject.defaultEffect === undefined && !acl.resources.isEmpty
+    const { address, certificate, clientId, isAnybody, isAway, virtualHost } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
     const roles = rolesOf(image, principal, clock)
-    const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles }
+    const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles, certificate }
     const { user: name } = principal
     if (acl.size === 0) this.rules = noRules
     else if (isAnybody === true) this.rules = rulesOfAnybody(acl.candidatesFor({ user: name, clientId: "" }, true), name, clock)
     else this.rules = rulesOfSubject(acl.candidatesFor(asked), asked, clock)
+    if (this.hasClosedResources) this.rules = withBoundTopicsClosed(image, principal.tenant, acl, this.rules)
     const limitsKeys = !this.superuser && this.rules.some(({ rule }) => rule.keys !== undefined)
     this.keyRules = limitsKeys ? new KeyRules(this.rules, { ...asked, virtualHost }) : undefined
     this.plain = undefined
     this.retained = undefined
     this.names = undefined
+    this.received = undefined
     this.dotted = undefined
   }
 
@@ -324,7 +386,8 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         return new AclPermissions({ ...shared, audit, deniedPublishes: { value: 0 }, deniedSubscribes: { value: 0 } }, subject)
       }
       const successors = new Successors((subject) => trial(subject, () => {}))
-      return {
+      return asBuiltIn<AuthorizerService>({
+        usesAcl: true,
         permissions: (subject) => new AclPermissions(shared, subject),
         trial,
         successors: (principal) => successors.of(metadata.image(), principal),
@@ -340,11 +403,11 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
             for (const stop of stops) stop()
           }
         }
-      }
+      })
     })
   )
 
 const everything: Permissions = { publish: () => true, subscribe: () => true }
 
 /** Everybody may do everything. */
-export const layerAllowAll: Layer.Layer<Authorizer> = Layer.succeed(Authorizer, { permissions: () => everything })
+export const layerAllowAll: Layer.Layer<Authorizer> = Layer.succeed(Authorizer, asBuiltIn({ permissions: () => everything }))

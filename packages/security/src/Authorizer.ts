@@ -11,6 +11,8 @@ export interface Subject {
   readonly principal: Principal
   readonly clientId: string
   readonly address: string
+  /** The canonical distinguished name of the certificate with which a Kafka client has logged in. Kafka's ACLs can name it. */
+  readonly certificate?: string | undefined
   /** The virtual host, as an AMQP client named it. */
   readonly virtualHost?: string
   /** The client is offline, so `address` is ignored. Rules that name an address are decided in its favour until it reconnects. */
@@ -28,6 +30,15 @@ export interface Permissions {
   publish(topic: string, retain: boolean): boolean
   /** Checks the whole filter, so that the result is valid for every topic that the filter can match. */
   subscribe(filter: string): boolean
+  /**
+   * Whether `subscribe` refuses the filter although the client may read some of its topics. MQTT accepts such a subscription unless it is
+   * shared or exclusive, and asks `receives` for each message. Absent: false.
+   */
+  subscribesInPart?(filter: string): boolean
+  /** Whether the client may get a message of this topic. It records no denial. Absent: `subscribe` is asked. */
+  receives?(topic: string): boolean
+  /** Whether the filter is denied explicitly, so that the client does not even get it as an automatic subscription. Absent: false. */
+  forbids?(filter: string): boolean
   /**
    * The same checks without audit records or metrics. They are used to filter lists, where an omitted entry is not a refusal. Without
    * this member, `publish` and `subscribe` are used.
@@ -135,6 +146,8 @@ export interface Denial {
 }
 
 export interface AuthorizerService {
+  /** Whether the broker's ACL rules are applied. Otherwise, the commands for those rules say that they have no effect. Absent: false. */
+  readonly usesAcl?: boolean | undefined
   permissions(subject: Subject): Permissions
   /** The same for a dry run: a denial goes to `denied`, not to the audit log and the metrics. */
   trial?(subject: Subject, denied: (denial: Denial) => void): Permissions

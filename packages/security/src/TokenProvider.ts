@@ -8,6 +8,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { decodeJwt, errors, type JWTVerifyOptions, jwtVerify } from "jose"
+import { listedInToken, rolesInToken } from "./acl/Roles.js"
 import { AuthenticationFailed, type Explain, type SignOn } from "./Authenticator.js"
 import { type ClaimMapping, type Claims, identityOf, otherUseOf, textsOf } from "./providers/core/Claims.js"
 import { isJwt } from "./sasl/core/OAuthBearer.js"
@@ -15,6 +16,7 @@ import type { Identity, IdentityProvider } from "./providers/IdentityProvider.js
 import { attempt, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./providers/RemoteLogins.js"
 import { Issuer, type OAuthClient, RequestRefused } from "./providers/token/Issuer.js"
 import { SigningKeys } from "./providers/token/SigningKeys.js"
+import { tokenRightsOf } from "./providers/token/TokenRights.js"
 
 export interface TokenProviderOptions extends ClaimMapping, RemoteOptions {
   /** The provider's name in chains. Default `token`. */
@@ -84,7 +86,13 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
     const identity = identityOf(claims, options)
     if (typeof identity === "string") throw invalid(identity)
     if (nowMs() >= (identity.expiresAtMs ?? 0)) throw invalid(expired)
-    return identity
+    const scopes = textsOf(claims["scope"]).flatMap((text) => text.split(" "))
+    const rights = tokenRightsOf(claims["acl"], scopes, audience)
+    if (typeof rights === "string") throw invalid(rights)
+    const roles = options.rolesClaim === undefined ? identity.roles : [...identity.roles, rolesInToken]
+    if (rights === undefined) return { ...identity, roles }
+    explain?.(name, `the token limits the client by ${rights.rules.length} rules and ${rights.scopes.length} scopes`)
+    return { ...identity, roles: [...roles, listedInToken], grant: JSON.stringify(rights) }
   }
 
   const verified = async (token: string, use: "access" | "id", wanted: ReadonlyArray<string>): Promise<Claims> => {

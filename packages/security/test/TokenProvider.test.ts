@@ -6,6 +6,7 @@ import { text } from "node:stream/consumers"
 import * as Effect from "effect/Effect"
 import { exportJWK, generateKeyPair, SignJWT, UnsecuredJWT } from "jose"
 import { describe, expect, it, onTestFinished } from "vitest"
+import { rolesInToken } from "../src/acl/Roles.js"
 import { parseBearerMessage } from "../src/sasl/core/OAuthBearer.js"
 import * as TokenProvider from "../src/TokenProvider.js"
 
@@ -90,7 +91,7 @@ describe("a JWT", () => {
       tenant: "acme",
       user: "ann",
       groups: ["night shift"],
-      roles: ["read", "write"],
+      roles: ["read", "write", rolesInToken],
       expiresAtMs: usual.exp * 1000
     })
     expect(await identify(signed())).toMatch(/claim org.id/)

@@ -8,11 +8,17 @@ import * as Schema from "effect/Schema"
 import { AclAction, AclRule, AclWho } from "../metadata/AclRule.js"
 import { AclEffect } from "../metadata/Tenant.js"
 
+/** A warning, which is present if the broker's authorizer does not say that it applies the rules and the default. */
+const notInForce = Schema.optional(Schema.String)
+
+export const StoredAclRule = Schema.Struct({ ...AclRule.fields, notInForce })
+
 export const AclView = Schema.Struct({
   /** What holds where no rule matches. */
   default: AclEffect,
   /** Whether the default was set here (`acl`) or comes from the configuration. */
   defaultFrom: Schema.Literals(["acl", "configuration"]),
+  notInForce,
   /** In the order in which they are tried. */
   rules: Schema.Array(AclRule)
 })
@@ -40,6 +46,18 @@ export type PutAclBody = typeof PutAclBody.Type
 export const MoveAclBody = Schema.Struct({ before: Schema.optional(Schema.String), after: Schema.optional(Schema.String) })
 export type MoveAclBody = typeof MoveAclBody.Type
 
+export const ImportAclBody = Schema.Struct({
+  /** The text of Mosquitto's `acl_file`. */
+  mosquitto: Schema.String
+})
+
+export const AclImportReport = Schema.Struct({
+  /** The rules that the file has become. */
+  rules: Schema.Int,
+  /** The rules of an earlier import that the file no longer has. */
+  removed: Schema.Int
+})
+
 /** null: the configuration decides again. */
 export const PutAclDefaultBody = Schema.Struct({ effect: Schema.NullOr(AclEffect) })
 
@@ -66,8 +84,12 @@ export type TryAclBody = typeof TryAclBody.Type
 
 export const AclVerdict = Schema.Struct({
   allowed: Schema.Boolean,
-  /** `superuser`: no rule applies to the user. `default`: no rule decided. */
-  by: Schema.Literals(["rule", "default", "superuser"]),
+  /** `superuser`: no rule applies to the user. `default`: no rule decided. `authorizer`: a user's own authorizer has decided. */
+  by: Schema.Literals(["rule", "default", "superuser", "authorizer"]),
+  /** True if a default of allow does not apply, because the target has Kafka ACLs or belongs to a connector. */
+  isClosed: Schema.optional(Schema.Boolean),
+  /** True if the filter is refused as a whole, but an MQTT client can subscribe to it and gets the topics that it may read. */
+  isAllowedInPart: Schema.optional(Schema.Boolean),
   rule: Schema.NullOr(AclRule),
   /** Whom it was judged for. */
   user: Schema.NullOr(Schema.String),
@@ -97,5 +119,5 @@ export const ShutOutClient = Schema.Struct({
 })
 export type ShutOutClient = typeof ShutOutClient.Type
 
-export const ShutOut = Schema.Struct({ clients: Schema.Array(ShutOutClient), more: Schema.Boolean })
+export const ShutOut = Schema.Struct({ clients: Schema.Array(ShutOutClient), more: Schema.Boolean, notInForce })
 export type ShutOut = typeof ShutOut.Type

@@ -12,3 +12,6 @@ export const aclTarget = ({
     return `${prefix === true ? "prefix " : ""}${filter}${operation === undefined ? "" : ` (Kafka: ${operation})`}`
   return keys === undefined ? `names ${names}` : `names ${names} keys ${keys}`
 }
+
+/** Every command for ACL rules says this on a broker whose authorizer does not use them. */
+export const aclNotInForce = "this broker has an authorizer of its own, so ACL rules have no effect unless it applies them"

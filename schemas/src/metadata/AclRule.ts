@@ -5,6 +5,9 @@ import * as Schema from "effect/Schema"
 import { AclEffect } from "./Tenant.js"
 import { Validity } from "./Validity.js"
 
+/** As `user`, this stands for the clients without a user name. */
+export const anonymousUser = "$anonymous"
+
 /** Every given field must match; no field matches everybody. */
 export const AclWho = Schema.Struct({
   user: Schema.optional(Schema.String),

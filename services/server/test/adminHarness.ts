@@ -109,7 +109,7 @@ const withoutUsers = (settings: Settings) =>
       auditEvents.length = 0
       return AuditLog.layerMemory(auditEvents)
     }),
-    AclAuthorizer.layerAllowAll,
+    Layer.provide(AclAuthorizer.layer({ defaultEffect: settings["auth.defaultAcl"] }), AuditLog.layerMemory([])),
     Bans.layerNone,
     RecentChanges.layer,
     RecentErrors.layer,

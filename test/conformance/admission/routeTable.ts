@@ -40,7 +40,7 @@ export const clusterRoutes = expand(`
 export const tenantRoutes = expand(`
   GET /users /roles /acl /bans /password-policy /sealed
   GET|PUT|DELETE /users/:name /roles/:name
-  POST /users/import /devices /acl/rules /acl/rules/:id/move /acl/try /acl/try/rule /routing/try /rules/try
+  POST /users/import /devices /acl/rules /acl/rules/:id/move /acl/import /acl/try /acl/try/rule /routing/try /rules/try
   PUT|DELETE /roles/:name/grants/:kind/:grantee /acl/rules/:id /bans/:kind/:value /sealed/:target/:name
   PUT /acl/default
   GET|POST /access-keys

@@ -23,7 +23,9 @@ import {
   type SubjectRule,
   type Verdict
 } from "@effectmq/security/acl/core/AclRules"
+import { isClosed } from "@effectmq/security/acl/core/closedResources"
 import { KeyRules, type KeySubject } from "@effectmq/security/acl/core/KeyRules"
+import { judgesNames, mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { lookThrough } from "../http/NamePages.js"
 import type { RuleTrial } from "../Protocol.js"
@@ -63,6 +65,20 @@ const verdictWithKey = (
   }
   const ofKey = new KeyRules(rules, subject).judge(action, target, key)
   return verdict.allowed && ofKey.rule !== undefined ? ofKey : verdict
+}
+
+/** The same question to the permissions of a client. */
+export const allowedBy = (permissions: Permissions, { action, isName, key, retain, target }: TryAclBody): boolean => {
+  const mayUseTopic = (topic: string) =>
+    action === "publish" ? permissions.publish(topic, retain) : permissions.subscribe(topic)
+  if (action === "configure" || key === undefined)
+    return isName || action === "configure" ? mayUseName(permissions, action, target) : mayUseTopic(target)
+  const isShared = target === sharedExchange
+  return (
+    ((isShared && !judgesNames(permissions)) || mayUseName(permissions, action, target, "exchange")) &&
+    (!isShared || mayUseTopic(action === "publish" ? topicOfKey(key) : filterOfKey(key))) &&
+    permissions.key?.(action, target, key) !== false
+  )
 }
 
 const clientIdOf = ({ clientId, user }: TryAclBody): string => clientId ?? user ?? "client"
@@ -128,6 +144,10 @@ class IndexedRules extends AclRules {
   override of(subject: AclSubject, clock?: ValidityClock): ReadonlyArray<SubjectRule> {
     return rulesOfSubject(this.acl.candidatesFor(subject).filter(this.counts), subject, clock)
   }
+
+  override closes(topic: string): boolean {
+    return isClosed(this.acl, topic)
+  }
 }
 
 /** As `trialOf`, without reading all rules. The others count as they are now, and the tried rule as it will when it is in force. */
@@ -171,8 +191,9 @@ export const shutOutConnections = (
       const withRoles = { ...client, roles: rolesOf?.(client) }
       const [had, has] = [before.of(withRoles), after.of(withRoles)]
       const subject = { clientId, user, virtualHost }
+      const byDefault = (rules: AclRules, { kind, target }: UsedRight) => isAllowed && !(kind === "topic" && rules.closes(target))
       const lost = [...(client.usedRights?.() ?? [])].filter(
-        (used) => !allows(used, has, isAllowed, subject) && allows(used, had, isAllowed, subject)
+        (used) => !allows(used, has, byDefault(after, used), subject) && allows(used, had, byDefault(before, used), subject)
       )
       if (lost.length === 0) return true
       const read = new Set(lost.filter(({ action }) => action === "subscribe").map(({ target }) => target))

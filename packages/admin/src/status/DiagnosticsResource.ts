@@ -18,6 +18,7 @@ import { version } from "@effectmq/schemas/Version"
 import { diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Struct from "effect/Struct"
@@ -76,8 +77,9 @@ export const handlers = [
     const disk = yield* diskSpace(dataDir)
     const { definitions, tenantsById, topicsByName } = (yield* Metadata).image()
     const unbounded = topicsByName.filter((topic) => canFillDisk(topic, settings))
+    const { usesAcl = false } = yield* Authorizer
     const allowing = [...tenantsById.keys()].filter(
-      (id) => (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
+      (id) => usesAcl && (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
     )
     const { limitBytes: budgetBytes, usedBytes } = (yield* MemoryBudget).measured
     const node: NodeDiagnostics = {

@@ -7,9 +7,11 @@ import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { AdminError, audited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
+import { mayImpersonate } from "@effectmq/security/acl/Roles"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { AmqpServer } from "../AmqpServer.js"
@@ -91,7 +93,8 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const denial = yield* attempt(() => denialOf(own))
   if (denial !== undefined) return yield* refused(denial.reason)
   const { userId = user } = given.properties
-  if (user !== undefined && userId !== user) {
+  const principal = userId === user ? undefined : yield* principalIn(tenantId)
+  if (user !== undefined && userId !== user && !(principal && mayImpersonate((yield* Metadata).image(), principal))) {
     return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)
   }
   const passed = passOwn(own)

@@ -33,10 +33,12 @@ import { hasPassword, secretsOf } from "@effectmq/admin/access/UsersResource"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { aclNotInForce } from "@effectmq/schemas/admin/aclTarget"
 import type * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import { patternSizeProblem } from "@effectmq/security/patterns/Pattern"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -238,6 +240,7 @@ const publishEvents = (tenantId: string, user: string, given: typeof Details.Put
 
 const storePermission = (tenantId: string, given: typeof Details.PutAmqpPermissionBody.Type) =>
   Effect.gen(function* () {
+    if ((yield* Authorizer).usesAcl !== true) return yield* badRequest(aclNotInForce)
     // The image is taken before anything else is read, so that the preconditions cannot describe a newer state than the steps do.
     const now = yield* image
     const { name, users } = yield* named

@@ -181,7 +181,7 @@ export const returnMessage = (channel: RoutingChannel, message: AmqpMessage): vo
 
 const checkUser = ({ connection }: RoutingChannel, userId: string): void => {
   const { username } = connection
-  if (userId === username) return
+  if (userId === username || connection.opened?.mayImpersonate?.() === true) return
   throw new AmqpError(
     "preconditionFailed",
     `user_id property set to '${userId}' but authenticated user was '${username ?? ""}'`,

@@ -79,6 +79,8 @@ export interface OpenedHost {
   readonly binder?: Binder | undefined
   /** Who the client has turned out to be, whatever name it gave; another object after a new secret. */
   readonly principal: () => Principal
+  /** Whether it may publish with another user's name in `user_id`. Absent: false. */
+  mayImpersonate?(): boolean
   readonly usedRights: () => Iterable<UsedRight>
   /** Of SASL; absent for a client that another node has authenticated. */
   readonly mechanism?: string | undefined

@@ -222,6 +222,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
       return {
         host,
         principal: () => client.subject.principal,
+        mayImpersonate: () => parts.definitions.mayImpersonate?.(client.subject.principal) === true,
         rights: nameRights(client.permissions, (topic) => host.rewritten(topic), binder),
         tenant,
         get binder() {

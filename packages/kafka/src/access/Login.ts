@@ -26,6 +26,7 @@ import { ByteRates } from "../sessions/ByteRates.js"
 import type { Client, Session } from "../sessions/Session.js"
 import { Topics } from "../topics/Topics.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
+import { nameOfSubject } from "@effectmq/schemas/metadata/DistinguishedName"
 import { makeConsumerTraces } from "../sessions/ConsumerTraces.js"
 
 export interface LoginService {
@@ -133,12 +134,12 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
         )
       )
 
-    const connect = (session: Session, principal: Principal): ClientLogin | LoginRefused => {
+    const connect = (session: Session, principal: Principal, certificate: string | undefined): ClientLogin | LoginRefused => {
       const { clientId, connection } = session
       const known = admitted.get(session)
       if (known !== undefined) return known.renew(principal) ?? known
       const onExpired = () => connection.close("closed-by-broker")
-      return login.connect({ principal, clientId, address: connection.remoteAddress }, { onExpired })
+      return login.connect({ principal, clientId, address: connection.remoteAddress, certificate }, { onExpired })
     }
 
     const denialsOf = ({ clientId, connection }: Session, { tenant, user: by }: Principal): Client["auditDenial"] =>
@@ -146,9 +147,9 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
       ((action, target) =>
         trail.record("access", { kind: "denied", tenant, by, clientId, address: connection.remoteAddress, action, target }))
 
-    const admit: LoginService["admit"] = (session, principal) =>
+    const admit = (session: Session, principal: Principal, certificate?: string): ReturnType<LoginService["admit"]> =>
       Effect.flatMap(openTenant(principal.tenant), ([tenantTopics, tenantGroups]) => {
-        const connected = connect(session, principal)
+        const connected = connect(session, principal, certificate)
         if (connected instanceof LoginRefused) return Effect.fail(connected)
         admitted.set(session, connected)
         session.sasl = undefined
@@ -173,7 +174,11 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
       })
 
     const authenticate = (session: Session, username?: string, password?: Uint8Array) =>
-      Effect.flatMap(login.authenticate(credentialsOf(session, username, password)), (principal) => admit(session, principal))
+      Effect.flatMap(login.authenticate(credentialsOf(session, username, password)), (principal) => {
+        // As in Kafka, a client that logs in by SASL is not known by its certificate.
+        const subject = password === undefined ? session.connection.peerCertificate?.subject : undefined
+        return admit(session, principal, subject ? nameOfSubject(subject) : undefined)
+      })
 
     return {
       plain: (session) => Effect.tapError(authenticate(session), (why) => refused(session, why)),

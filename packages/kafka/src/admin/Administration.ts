@@ -7,10 +7,12 @@ import { retryOnConflict } from "@effectmq/metadata/commands/retryOnConflict"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { aclNotInForce } from "@effectmq/schemas/admin/aclTarget"
 import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Audit } from "@effectmq/security/Audit"
 import { adminRoleOf, tenantRoleOf } from "@effectmq/security/acl/Roles"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -36,6 +38,9 @@ export const notAdministrator = failed(
   "only superusers and administrators may do this, and users with an ACL for it on the cluster"
 )
 
+/** Kafka gives this code if it has no authorizer. */
+export const aclsDisabled = failed(ErrorCode.securityDisabled, aclNotInForce)
+
 type Unstamped<Command> = Command extends unknown ? Omit<Command, "commandId" | "atMs"> : never
 
 export interface AuditedChange {
@@ -51,6 +56,8 @@ export interface Change {
 
 export interface AdministrationService {
   image(): Image
+  /** Whether the broker's authorizer applies ACL rules. */
+  readonly usesAcl: boolean
   /** With all that was answered anywhere before; this node's image where the cluster cannot be asked. */
   readonly freshImage: Effect.Effect<Image>
   /** undefined: this server's settings do not come from the metadata. */
@@ -72,7 +79,7 @@ const codeOf = (error: MetadataError): number => {
 
 export const layer = (
   judgeSetting: JudgeSetting | undefined
-): Layer.Layer<Administration, never, Metadata | Controller | Audit> =>
+): Layer.Layer<Administration, never, Metadata | Controller | Audit | Authorizer> =>
   Layer.effect(
     Administration,
     Effect.gen(function* () {
@@ -95,6 +102,7 @@ export const layer = (
         image: () => metadata.image(),
         freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),
         judgeSetting,
+        usesAcl: (yield* Authorizer).usesAcl === true,
         mayAdministerTenant: (client, operation) =>
           client.isManager() ||
           tenantRoleOf(metadata.image(), client.principal, Date.now()) === "administrator" ||

@@ -9,7 +9,7 @@ import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../admin/Administration.js"
+import { aclsDisabled, Administration, failed, notAdministrator, succeeded } from "../admin/Administration.js"
 import { ruleOf } from "../admin/aclBindings.js"
 import { answerList } from "../requests/answerList.js"
 
@@ -36,6 +36,7 @@ export const createAcls = apiWith(table, Administration, ({ creations }, call, a
   const { tenant } = call.client.principal
   const each = (creation: (typeof creations)[number]) => {
     if (!admin.mayAdministerTenant(call.client, "alter")) return notAdministrator
+    if (!admin.usesAcl) return aclsDisabled
     const rule = ruleOf({ ...creation, patternType: creation.resourcePatternType })
     if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
     const acl = aclOf(admin.image(), tenant)

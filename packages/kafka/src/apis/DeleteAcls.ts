@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, type Outcome, succeeded } from "../admin/Administration.js"
+import { aclsDisabled, Administration, notAdministrator, type Outcome, succeeded } from "../admin/Administration.js"
 import {
   type Binding,
   type BindingFilter,
@@ -80,6 +80,7 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
     })
     const each = Effect.fnUntraced(function* (filter: BindingFilter) {
       if (!isAllowed || isUnknownFilter(filter)) return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
+      if (!admin.usesAcl) return { ...aclsDisabled, matchingAcls: [] }
       yield* charge(call, rules.length)
       const matching: Array<BoundRule> = []
       yield* visitInSteps("kafka.delete-acls", rules, (rule) => {

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, succeeded } from "../admin/Administration.js"
+import { aclsDisabled, Administration, notAdministrator, succeeded } from "../admin/Administration.js"
 import {
   type Binding,
   filterFields,
@@ -41,6 +41,7 @@ export const table = new ApiTable({
 
 export const describeAcls = apiWith(table, Administration, (filter, call, admin) => {
   if (!admin.mayAdministerTenant(call.client, "describe")) return { ...logged(call, table, notAdministrator), resources: [] }
+  if (!admin.usesAcl) return { ...logged(call, table, aclsDisabled), resources: [] }
   if (isUnknownFilter(filter)) return { ...logged(call, table, unknownFilter), resources: [] }
   return Effect.flatMap(admin.freshImage, (image) => {
     const byResource = new Map<string, Binding & { readonly acls: Array<Binding> }>()

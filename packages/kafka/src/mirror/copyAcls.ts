@@ -8,6 +8,7 @@ import { aclOf } from "@effectmq/metadata/core/image/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { aclNotInForce } from "@effectmq/schemas/admin/aclTarget"
 import * as Effect from "effect/Effect"
 import { table as describeAcls } from "../apis/DescribeAcls.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -39,6 +40,7 @@ export const allAcls = {
 export const copyAcls = async (context: MirrorContext): Promise<Findings> => {
   const { host, identity, options } = context
   const { tenant } = identity
+  if (host.rights.authorizer.usesAcl !== true) throw new Error(aclNotInForce)
   const refusal = context.refusalTo("change ACLs", (permissions) => permissions.operation?.("alter", clusterTarget) === true)
   if (refusal !== undefined) throw new Error(refusal)
   const connection = await context.source.anyConnection()

@@ -96,7 +96,7 @@ export class Pipeline {
 
   get isActive(): boolean {
     const { interceptors } = this
-    for (let at = 0; at < interceptors.length; at++) if (interceptors[at].isActive?.() !== false) return true
+    for (let at = 0; at < interceptors.length; at++) if (Interceptor.isActive(interceptors[at])) return true
     return this.spans.isOn
   }
 
@@ -117,7 +117,7 @@ export class Pipeline {
     const { interceptors } = this
     for (let at = 0; at < interceptors.length; at++) {
       const one = interceptors[at]
-      if (mayHave(headers, one.onlyWithHeader) && one.isActive?.() !== false) return true
+      if (mayHave(headers, one.onlyWithHeader) && Interceptor.isActive(one)) return true
     }
     return this.spans.isOn
   }
@@ -135,7 +135,13 @@ export class Pipeline {
 
   /** The most messages that one call of `intercept` should be given. */
   runLengthMax(source: Interceptor.MessageSource): number {
-    return Math.min(...this.interceptors.map((one) => one.runLengthMax?.(source) ?? Number.POSITIVE_INFINITY))
+    try {
+      return Math.min(...this.interceptors.map((one) => one.runLengthMax?.(source) ?? Number.POSITIVE_INFINITY))
+    } catch (error) {
+      if (this.lines.take("runLengthMax", source.destination) > 0)
+        this.log("error", "runLengthMax of an interceptor failed", { error: String(error) })
+      return 1
+    }
   }
 
   /** For one message. Protocols that have batches take its steps themselves. */
@@ -200,7 +206,7 @@ export class Pipeline {
       this.refused(source, failed, { interceptor, error: `a diverted message was not stored: ${String(error)}` }, undefined)
       throw error
     }
-    draft.refusal = { code, reason, divert: () => divert().catch(logged) }
+    draft.refusal = { code, reason, divert: () => Promise.try(divert).catch(logged) }
   }
 
   /** Gives a message that came without a trace context that of its new trace. */

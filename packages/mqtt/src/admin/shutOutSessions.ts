@@ -7,6 +7,7 @@ import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import {
   type AclSubject,
+  allowsPart,
   deliveredFilter,
   judgePublish,
   judgeSubscribe,
@@ -36,19 +37,22 @@ export const shutOutSessions = (
       const { client, clientId, subscriptions, user = null } = session
       const subject = { ...subjectOf(session), roles: rolesOf?.(session) }
       const [had, has] = [before.of(subject), after.of(subject)]
-      const isSame = had.length === has.length && had.every((each, at) => each.rule === has[at]?.rule)
-      if (isSame || (user !== null && isSuperuser(user))) return true
+      if (user !== null && isSuperuser(user)) return true
       const lost: Array<string> = []
       for (const [text, { subscription }] of subscriptions) {
         const filter = deliveredFilter(subscription.filter ?? text)
-        if (judgeSubscribe(had, filter, isAllowed).allowed && !judgeSubscribe(has, filter, isAllowed).allowed) lost.push(text)
+        const [hadDefault, hasDefault] = [isAllowed && !before.closes(filter), isAllowed && !after.closes(filter)]
+        const loses = judgeSubscribe(had, filter, hadDefault).allowed
+          ? !judgeSubscribe(has, filter, hasDefault).allowed
+          : allowsPart(had, filter, hadDefault) && !allowsPart(has, filter, hasDefault)
+        if (loses) lost.push(text)
       }
       const { lastRetain = false, lastTopic = "" } = client ?? {}
       const topic = publishedTopic(lastTopic)
       const publishesNoMore =
         topic !== "" &&
-        judgePublish(had, topic, lastRetain, isAllowed).allowed &&
-        !judgePublish(has, topic, lastRetain, isAllowed).allowed
+        judgePublish(had, topic, lastRetain, isAllowed && !before.closes(topic)).allowed &&
+        !judgePublish(has, topic, lastRetain, isAllowed && !after.closes(topic)).allowed
       if (lost.length === 0 && !publishesNoMore) return true
       if (clients.length === clientsShownMax) {
         more = true

@@ -103,6 +103,7 @@ export const resume = (
   session.outbound.output = client
   for (const packetId of parked.releases) client.pubrel(packetId)
   for (const { message, retain, subscriptionIds } of waiting) {
+    if (session.outbound.checksEachMessage && message !== undefined && !client.mayReceive(message.topic)) continue
     const isSent = client.publish(message as Message, 0, 0, false, retain, subscriptionIds)
     if (!isSent) drop(session.context, session, message, 0, "frame_too_large")
   }

@@ -98,11 +98,10 @@ export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
   const verified = new WeakMap<Interceptor.MessageView, NonNullable<ReturnType<typeof verifiedChain>>>()
   const tenants = new Set<string>()
   const mayHaveChain = (source: Interceptor.MessageSource) => tenants.has(source.tenant) && mayContinue(metadata.image(), source)
-  const isActive = (one: Interceptor.Interceptor) => one.isActive?.() !== false
   const around = (others: ReadonlyArray<Interceptor.Interceptor>) => {
     const wanted = {
       onlyWithHeader: chainHeader,
-      isActive: () => tenants.size > 0 && others.some(isActive),
+      isActive: () => tenants.size > 0 && others.some(Interceptor.isActive),
       appliesTo: mayHaveChain
     }
     return Layer.merge(

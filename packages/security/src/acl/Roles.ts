@@ -46,10 +46,13 @@ export const tenantRoleOf = (image: Image, holder: RoleHolder, nowMs: number): A
   return AdminRole.literals.findLast((role) => held.includes(role))
 }
 
+const tagsOf = (image: Image, user: string) =>
+  Definitions.get(image, amqpLabels, defaultTenant, `user/${user}`)?.value.tags ?? none
+
 /** The tag that opens RabbitMQ's HTTP API to a user. Tags belong to the stored users of the tenant `default`. */
 export const managementTagOf = (image: Image, tenant: string, user: string): ManagementTag | undefined => {
-  const tags = tenant === defaultTenant ? Definitions.get(image, amqpLabels, tenant, `user/${user}`)?.value.tags : undefined
-  return ManagementTag.literals.findLast((tag) => tags?.includes(tag))
+  const tags = tenant === defaultTenant ? tagsOf(image, user) : none
+  return ManagementTag.literals.findLast((tag) => tags.includes(tag))
 }
 
 /** Whether a password for this name opens the admin API at any time, also where there is no such user yet. */
@@ -59,3 +62,22 @@ export const mayHaveAdminRole = (image: Image, tenant: string, user: string): bo
   (Definitions.get(image, roleGrants, tenant, granteeName("user", user))?.value ?? []).some(
     ({ role }) => Definitions.get(image, roles, tenant, role)?.value.adminRole !== undefined
   )
+
+/** A principal has this role if its token names its roles. Like the next one, it is stored with sessions, wills and bindings. */
+export const rolesInToken = "$token-roles"
+
+/** A principal has this role if its `grant` holds the rights that its token lists. */
+export const listedInToken = "$token-rights"
+
+/** The ACL default allows such a principal nothing. */
+export const isLimitedByToken = ({ external }: RoleHolder): boolean =>
+  external?.roles.some((role) => role === rolesInToken || role === listedInToken) === true
+
+/** RabbitMQ's tag `impersonator` lets a user publish with any `user_id`. The tags from an HTTP service are the user's groups. */
+export const mayImpersonate = (image: Image, { external, tenant, user }: RoleHolder): boolean => {
+  if (external !== undefined) return external.provider === "http" && external.groups.includes("impersonator")
+  if (user === undefined || !tagsOf(image, user).includes("impersonator")) return false
+  // A namesake in another tenant is the same user only if it has the same password.
+  const hash = userOf(image, defaultTenant, user)?.passwordHash
+  return tenant === defaultTenant || (hash !== undefined && hash === userOf(image, tenant, user)?.passwordHash)
+}

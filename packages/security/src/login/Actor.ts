@@ -9,6 +9,7 @@ import * as Option from "effect/Option"
 import { Authenticator } from "../Authenticator.js"
 import { Authorizer, type Permissions, type Subject } from "../Authorizer.js"
 import { Bans, type BansService } from "../Bans.js"
+import { withGuardedParts } from "./guardedParts.js"
 import { type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
 
 export class Actor {
@@ -41,11 +42,13 @@ export class Actor {
 const noBans: BansService = { banned: () => undefined, banHere: () => {} }
 
 /** For Layers that were released without a need for `Bans`: a composition without that port has no bans. */
-export const actorPorts: Effect.Effect<RightsPorts, never, Authenticator | Authorizer> = Effect.all({
-  authenticator: Authenticator,
-  authorizer: Authorizer,
-  bans: Effect.map(
-    Effect.serviceOption(Bans),
-    Option.getOrElse(() => noBans)
-  )
-})
+export const actorPorts: Effect.Effect<RightsPorts, never, Authenticator | Authorizer> = withGuardedParts(
+  Effect.all({
+    authenticator: Authenticator,
+    authorizer: Authorizer,
+    bans: Effect.map(
+      Effect.serviceOption(Bans),
+      Option.getOrElse(() => noBans)
+    )
+  })
+)

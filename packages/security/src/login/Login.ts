@@ -20,10 +20,12 @@ import { withoutCertificate } from "../authentication/certificateUser.js"
 import { checkImmediately } from "../authentication/ImmediateCheck.js"
 import { atTime } from "./atTime.js"
 import { RecordingPermissions } from "../acl/RecordingPermissions.js"
+import { failureReporter, hasFailed, PartGuard } from "../core/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 import { type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
 import { Tenancy } from "../Tenancy.js"
 import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
+import { withGuardedParts } from "./guardedParts.js"
 
 export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly reason: AuthenticationFailed["reason"] | "banned" | "quota-exceeded"
@@ -35,7 +37,7 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
 }> {}
 
 /**
- * Called for each connection that `Login.connect` admits. The returned function is called when it ends. Neither may throw.
+ * Called for each connection that `Login.connect` admits. The returned function is called when it ends. A failure of either is logged.
  * `current` gives the subject of the connection's latest login.
  */
 export type WatchConnection = (subject: Subject, current?: () => Subject) => () => void
@@ -43,6 +45,22 @@ export type WatchConnection = (subject: Subject, current?: () => Subject) => () 
 export class ConnectionWatcher extends Context.Reference("@effectmq/security/Login/ConnectionWatcher", {
   defaultValue: (): WatchConnection | undefined => undefined
 }) {}
+
+const guardedWatcher = Effect.map(
+  Effect.all([ConnectionWatcher, failureReporter]),
+  ([watch, report]): WatchConnection | undefined => {
+    const guard = new PartGuard("ConnectionWatcher", report)
+    const ignore = () => {}
+    return (
+      watch &&
+      guard.around(
+        "watch",
+        (subject: Subject, current?: () => Subject) => guard.around("end", watch(subject, current), ignore),
+        () => ignore
+      )
+    )
+  }
+)
 
 export interface LoginPorts extends RightsPorts {
   readonly watch?: WatchConnection | undefined
@@ -54,14 +72,16 @@ export interface LoginPorts extends RightsPorts {
 export type LoginNeeds = Authenticator | Authorizer | Bans | Tenancy | TenantQuotas
 
 export const loginPorts: Effect.Effect<LoginPorts, never, LoginNeeds> = Effect.map(
-  Effect.all({
-    authenticator: Authenticator,
-    authorizer: Authorizer,
-    bans: Bans,
-    tenancy: Tenancy,
-    quotas: TenantQuotas,
-    watch: ConnectionWatcher
-  }),
+  withGuardedParts(
+    Effect.all({
+      authenticator: Authenticator,
+      authorizer: Authorizer,
+      bans: Bans,
+      tenancy: Tenancy,
+      quotas: TenantQuotas,
+      watch: guardedWatcher
+    })
+  ),
   ({ quotas, ...ports }) => ({ ...ports, quotas: quotas === noQuotas ? undefined : quotas, nowMs: () => Date.now() })
 )
 
@@ -108,15 +128,15 @@ const refusedIn =
 
 const banned = (tenant: string) => new LoginRefused({ reason: "banned", message: "banned", tenant })
 
+const unavailable = (tenant: string) =>
+  new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant })
+
 const notAuthorized = (tenant: string, message: string) => new LoginRefused({ reason: "not-authorized", message, tenant })
 
 /** A bug in an adapter refuses one client. */
 const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRefused>): Effect.Effect<A, LoginRefused> =>
   Effect.catchDefect(Effect.suspend(effect), (defect) =>
-    Effect.andThen(
-      Effect.logError("a login failed", defect),
-      Effect.fail(new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant }))
-    )
+    Effect.andThen(Effect.logError("a login failed", defect), Effect.fail(unavailable(tenant)))
   )
 
 /** Outside the listener's tenant a certificate counts only for a user of that tenant, and a client without a name is not anonymous. */
@@ -209,7 +229,12 @@ export class Login {
   admit(subject: Subject): Permissions | LoginRefused {
     const { tenant } = subject.principal
     const loss = this.lossOf(subject)
-    if (loss === undefined) return this.ports.authorizer.permissions(subject)
+    const { authenticator, authorizer, bans } = this.ports
+    if (loss === undefined) {
+      const permissions = authorizer.permissions(subject)
+      return hasFailed(permissions) ? unavailable(tenant) : permissions
+    }
+    if (hasFailed(bans) || hasFailed(authenticator)) return unavailable(tenant)
     return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login is no longer valid")
   }
 
@@ -284,7 +309,8 @@ export class Login {
     const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
     if (credentials instanceof AuthenticationFailed) return refusedIn(given)(credentials)
     const { address, clientId, tenant, username: user } = credentials
-    if (bans.banned({ tenant, clientId, address, user }, nowMs()) !== undefined) return banned(tenant)
+    if (bans.banned({ tenant, clientId, address, user }, nowMs()) !== undefined)
+      return hasFailed(bans) ? unavailable(tenant) : banned(tenant)
     return named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials
   }
 }

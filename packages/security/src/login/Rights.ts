@@ -10,6 +10,7 @@
 import type { AuthenticatorService } from "../Authenticator.js"
 import type { AuthorizerService, Subject } from "../Authorizer.js"
 import type { BanQuestion, BansService } from "../Bans.js"
+import { hasFailed } from "../core/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 import type { TenancyService } from "../Tenancy.js"
 
@@ -36,6 +37,11 @@ export interface RightsPorts {
 const loginEnded: RightsLoss = { reason: "login-ended" }
 const tenantDeleted: RightsLoss = { reason: "tenant-deleted" }
 
+/** While a user's own part fails, a client counts as banned for this time. So it is kept out, and its session and its messages stay. */
+export const uncheckedMs = 1000
+
+const unchecked = (nowMs: number): RightsLoss => ({ reason: "banned", untilMs: nowMs + uncheckedMs })
+
 /** Without a trace in the audit log, if the adapter can do that. */
 export const findBan = (bans: BansService, subject: BanQuestion, nowMs: number) =>
   bans.find === undefined ? bans.banned(subject, nowMs) : bans.find(subject, nowMs)
@@ -43,11 +49,12 @@ export const findBan = (bans: BansService, subject: BanQuestion, nowMs: number) 
 export const rightsOf = ({ authenticator, authorizer, bans, tenancy }: RightsPorts): Rights => ({
   lossOf: ({ principal, clientId, address }, nowMs) => {
     const { tenant, user } = principal
-    if (tenancy?.exists(tenant) === false) return tenantDeleted
+    if (tenancy?.exists(tenant) === false) return hasFailed(tenancy) ? unchecked(nowMs) : tenantDeleted
     const ban = findBan(bans, { tenant, user, clientId, address }, nowMs)
     if (ban !== undefined) return { reason: "banned", untilMs: ban.untilMs }
     if (principal.expiresAtMs !== undefined && nowMs >= principal.expiresAtMs) return loginEnded
-    return authenticator.holds?.(principal) === false ? loginEnded : undefined
+    if (authenticator.holds?.(principal) !== false) return undefined
+    return hasFailed(authenticator) ? unchecked(nowMs) : loginEnded
   },
   onChange: (listener) => {
     const stops = [authenticator, authorizer, bans, tenancy].map((port) => port?.onChange?.(listener))

@@ -4,7 +4,6 @@
 import * as Effect from "effect/Effect"
 import { NumberText } from "../../json/fields.js"
 import * as Schema from "effect/Schema"
-import { AclRule } from "../../metadata/AclRule.js"
 import { Ban } from "../../metadata/Ban.js"
 import { PasswordPolicy } from "../../metadata/PasswordPolicy.js"
 import { SealedDestination } from "../../metadata/Sealing.js"
@@ -169,18 +168,23 @@ export const coreRoutes = {
   "PUT /roles/:name/grants/:kind/:grantee": administrator("Grants it to a user or group", { query, body: Roles.PutGrantBody }),
   "DELETE /roles/:name/grants/:kind/:grantee": administrator("Revokes it", { query }),
   "GET /acl": viewer("The rules in their order, and the default", { query, answer: Acl.AclView }),
-  "POST /acl/rules": administrator("Adds a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
-  "PUT /acl/rules/:id": administrator("Creates or replaces a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
+  "POST /acl/rules": administrator("Adds a rule", { query, body: Acl.PutAclBody, answer: Acl.StoredAclRule }),
+  "PUT /acl/rules/:id": administrator("Creates or replaces a rule", { query, body: Acl.PutAclBody, answer: Acl.StoredAclRule }),
   "POST /acl/rules/:id/move": administrator("Moves a rule before or after another", {
     query,
     body: Acl.MoveAclBody,
-    answer: AclRule
+    answer: Acl.StoredAclRule
   }),
   "DELETE /acl/rules/:id": administrator("Deletes a rule", { query }),
   "PUT /acl/default": administrator("Sets the default for when no rule matches", {
     query,
     body: Acl.PutAclDefaultBody,
     answer: Acl.AclView
+  }),
+  "POST /acl/import": administrator("Imports Mosquitto's ACL file, and sets the default to deny", {
+    query,
+    body: Acl.ImportAclBody,
+    answer: Acl.AclImportReport
   }),
   "POST /acl/try": viewer("Checks an action against the rules; changes nothing", {
     query,

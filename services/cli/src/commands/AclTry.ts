@@ -21,17 +21,22 @@ const first = Argument.Literals("publish|subscribe|configure|allow|deny", words)
 
 const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "create and delete" } as const
 
+const reasonOf = ({ by, isClosed, rule }: AclVerdict): string => {
+  if (by === "superuser") return "no rule applies to this user"
+  if (by === "authorizer") return "the broker has an authorizer of its own, which has decided this"
+  if (rule !== null) return `rule ${rule.id} ${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${aclTarget(rule)}`
+  return isClosed === true
+    ? "no rule matches, and the default does not open what has Kafka ACLs or belongs to a connector"
+    : "no rule matches, so the default applies"
+}
+
 const sentenceOf = (verdict: AclVerdict, action: keyof typeof deeds, target: string): string => {
-  const { address, allowed, by, clientId, rule, user, userExists } = verdict
+  const { address, allowed, by, clientId, isAllowedInPart, user, userExists } = verdict
   const who = user ?? "an anonymous client"
-  const why =
-    by === "superuser"
-      ? "no rule applies to this user"
-      : rule === null
-        ? "no rule matches, so the default applies"
-        : `rule ${rule.id} ${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${aclTarget(rule)}`
-  const unknown = user !== null && !userExists ? ` There is no user ${user} yet.` : ""
-  return `${allowed ? "Yes" : "No"}: ${who} may ${allowed ? "" : "not "}${deeds[action]} ${target}; ${why}. Asked for the client id ${clientId} at ${address}.${unknown}`
+  const why = reasonOf(verdict)
+  const part = isAllowedInPart === true ? " An MQTT client can still subscribe, and gets the topics that it may read." : ""
+  const unknown = user !== null && !userExists && by !== "authorizer" ? ` There is no user ${user} yet.` : ""
+  return `${allowed ? "Yes" : "No"}: ${who} may ${allowed ? "" : "not "}${deeds[action]} ${target}; ${why}.${part} Asked for the client id ${clientId} at ${address}.${unknown}`
 }
 
 const lossOf = ({ publishes, subscriptionCount, subscriptions }: ShutOutClient): string =>
@@ -109,7 +114,8 @@ export const tryAcl = Command.make(
         retain: options.retain ? true : undefined,
         who: { ...who, role: Option.getOrUndefined(options.role) }
       }
-      const { clients, more } = yield* call(options, "POST /acl/try/rule", { body })
+      const { clients, more, notInForce } = yield* call(options, "POST /acl/try/rule", { body })
+      if (notInForce !== undefined && !options.json) yield* line(`Warning: ${notInForce}.`)
       if (clients.length === 0 && !options.json) {
         return yield* line("This rule would affect no connected client and no session.")
       }

@@ -184,6 +184,7 @@ export const Rules = () => {
           )
         ]}
       />
+      {acl.data?.notInForce === undefined ? null : <p role="alert">Warning: {acl.data.notInForce}.</p>}
       <Pages search={search} items={rows} nameOf={([at]) => String(at)} />
       {acl.data && (
         <div class="row default">

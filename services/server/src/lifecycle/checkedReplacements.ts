@@ -2,9 +2,10 @@
  * Builds the parts that a user supplies in place of the server's own, and reports those that the server cannot use everywhere.
  */
 import { Authenticator } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
+import { Authorizer, type AuthorizerService } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import { FlappingDetector } from "@effectmq/security/FlappingDetector"
+import { guardedParts } from "@effectmq/security/login/guardedParts"
 import { Tenancy } from "@effectmq/security/Tenancy"
 import { TenantQuotas } from "@effectmq/security/TenantQuotas"
 import * as Context from "effect/Context"
@@ -32,6 +33,15 @@ const warning = (key: string) =>
       `The replaceable services are ${replaceableKeys.map(nameOf).join(", ")}`
   ).pipe(Effect.annotateLogs({ service: key }))
 
+/** A copy of the server's authorizer with other `permissions` still has the server's `trial`, which would answer without them. */
+const withOwnTrial = (given: Context.Context<never>, original: AuthorizerService | undefined): Context.Context<never> => {
+  const authorizer = Context.getOrUndefined(given, Authorizer)
+  if (authorizer?.trial === undefined || authorizer.trial !== original?.trial || authorizer.permissions === original.permissions)
+    return given
+  const { trial: _, ...rest } = authorizer
+  return Context.add(given, Authorizer, rest)
+}
+
 /** `flappingDetector` is built again over replaced bans, because the server's own would ban clients in the server's own `Bans`. */
 export const checkedReplacements = <E, R, R2>(
   replaced: Layer.Layer<never, E, R>,
@@ -40,15 +50,17 @@ export const checkedReplacements = <E, R, R2>(
   Layer.flatMap(replaced, (given) =>
     Layer.unwrap(
       Effect.gen(function* () {
-        const own = (yield* Effect.context<never>()).mapUnsafe
+        const context = yield* Effect.context<never>()
+        const own = context.mapUnsafe
         // A Layer may pass on the services that it was given.
         const keys = [...given.mapUnsafe].filter(([key, service]) => service !== own.get(key)).map(([key]) => key)
         for (const key of keys)
           if (key.startsWith("@effectmq/") && !replaceableKeys.includes(key) && !isAddition(key)) yield* warning(key)
-        const parts = Layer.succeedContext<never>(given)
+        const guarded = yield* guardedParts(withOwnTrial(given, Context.getOrUndefined(context, Authorizer)))
+        const parts = Layer.succeedContext<never>(guarded)
         const needsDetector = keys.includes(Bans.key) && !keys.includes(FlappingDetector.key)
         return needsDetector
-          ? Layer.flatMap(Layer.provide(flappingDetector, parts), (made) => Layer.succeedContext(Context.merge(given, made)))
+          ? Layer.flatMap(Layer.provide(flappingDetector, parts), (made) => Layer.succeedContext(Context.merge(guarded, made)))
           : parts
       })
     )

@@ -112,6 +112,12 @@ const loadHttp = Effect.promise(() => import("@effectmq/security/providers/http/
 
 /** Around the `Authorizer` beneath it. */
 export const layerRights = (settings: Settings): Layer.Layer<Authorizer, never, Audit | Authorizer> => {
+  if (settings["auth.token.issuer"] === undefined) return serviceRights(settings)
+  const loadTokens = Effect.promise(() => import("@effectmq/security/providers/token/TokenAuthorizer"))
+  return Layer.provide(serviceRights(settings), Layer.unwrap(Effect.map(loadTokens, ({ layer }) => layer)))
+}
+
+const serviceRights = (settings: Settings): Layer.Layer<Authorizer, never, Audit | Authorizer> => {
   const userUrl = settings["auth.http.userUrl"]
   if (userUrl === undefined) return Layer.effect(Authorizer, Authorizer)
   return Layer.unwrap(Effect.map(loadHttp, ({ layerAuthorizer }) => layerAuthorizer(httpOptions(settings, userUrl))))

@@ -17,7 +17,8 @@ import { patternSizeProblem } from "@effectmq/security/patterns/Pattern"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { ManagementTag } from "@effectmq/schemas/metadata/AmqpLabels"
-import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { aclNotInForce } from "@effectmq/schemas/admin/aclTarget"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import { hasPassword } from "@effectmq/admin/access/UsersResource"
 import { badRequest, readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -33,7 +34,8 @@ export const tagNotKept =
 type User = typeof RabbitUser.Type
 
 const tagsOf = ({ tags }: User) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim())
-const givesRights = (tag: string): boolean => Schema.is(ManagementTag)(tag) || roleOfTags([tag]) !== null
+const givesRights = (tag: string): boolean =>
+  tag === "impersonator" || Schema.is(ManagementTag)(tag) || roleOfTags([tag]) !== null
 const isAdministrator = (user: User): boolean => tagsOf(user).includes("administrator")
 
 /** RabbitMQ lets `guest` with its first password in from its own machine only. Here it would be an administrator for everybody. */
@@ -72,8 +74,6 @@ export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit
 /** Answers the users whose rules could not be stored, by `nameKey`. */
 const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
-    const usualDefault = (yield* ServerSettings).live.current["auth.defaultAcl"]
-    const { tenantsById } = (yield* Metadata).image()
     const administrators = new Set(given.users.filter(isAdministrator).map(({ name }) => name))
     const unused = new Set(given.topic_permissions)
     const unlimited = new Set<string>()
@@ -102,11 +102,7 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
       if (!allowsAll && administrators.has(user))
         notes.push("wider here: an administrator is a superuser, and ACL rules do not apply to superusers")
       for (const note of notes) report.warn("permissions", nameIn(user, vhost), note)
-      const deniesTopics = rules.some(({ effect, names }) => effect === "deny" && names === undefined)
-      if (deniesTopics && (tenantsById.get(tenant)?.aclDefault ?? usualDefault) === "allow") {
-        const remedy = `effectmq acl default deny --tenant ${tenant}`
-        report.warn("permissions", `in ${vhost}`, `wider here: topics that begin with $ are open to all users until '${remedy}'`)
-      }
+      if ((yield* Authorizer).usesAcl !== true) report.warn("permissions", `in ${vhost}`, aclNotInForce)
       if (yield* putRules(tenant, user, rules, report)) report.count("permissions")
       else unlimited.add(nameKey(tenant, user))
     }

@@ -6,6 +6,7 @@ import { aclOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpPermission, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import type { User } from "@effectmq/schemas/metadata/User"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { isImportedRule } from "../import/permissionRules.js"
 import { permissionsOfRules } from "../import/permissionsOfRules.js"
@@ -18,6 +19,7 @@ export const noRights: Rights = { permission: null, topics: [] }
 export const rightsReader = Effect.gen(function* () {
   const now = (yield* Metadata).image()
   const usualDefault = (yield* ServerSettings).live.current["auth.defaultAcl"]
+  const { usesAcl = false } = yield* Authorizer
   const hasCommonDenialByTenant = new Map<string, boolean>()
   /** Tells whether a denial names no user, and so may concern every user. */
   const hasCommonDenial = (tenantId: string): boolean => {
@@ -26,6 +28,7 @@ export const rightsReader = Effect.gen(function* () {
     return has
   }
   return ({ name, superuser, tenant: tenantId }: User): Rights => {
+    if (!usesAcl) return noRights
     const own = aclOf(now, tenantId).ofUser(name)
     const imported = own.filter((rule) => isImportedRule(rule, name))
     if (imported.length > 0) return permissionsOfRules(name, imported)

@@ -195,7 +195,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
     if (userId.type !== "null") {
       const user = userId.type === "binary" ? userId.value.toString() : undefined
       // Proton writes an empty one.
-      if (user !== "" && (user === undefined || user !== username))
+      if (user !== "" && (user === undefined || (user !== username && this.session.peer.opened?.mayImpersonate?.() !== true)))
         throw new Amqp10Error(
           "amqp:unauthorized-access",
           `user-id is '${user}', but the authenticated user is '${username ?? ""}'`

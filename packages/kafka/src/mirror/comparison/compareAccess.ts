@@ -6,6 +6,7 @@ import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/image/Image
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { commonNameIn } from "@effectmq/schemas/metadata/DistinguishedName"
 import { resource } from "../../configs/describeConfigs.js"
 import { type Binding, bindingOf, ruleOf } from "../../admin/aclBindings.js"
 import type { MirrorContext } from "../MirrorContext.js"
@@ -103,7 +104,9 @@ export const compareAccess = async (context: MirrorContext, facts: SourceFacts, 
   // EffectMQ refuses DescribeAcls to ordinary users whatever its default is.
   const deniesThere = site?.deniesByDefault ?? (acls.length > 0 || (facts.acls === "refused" && !isSite(context)))
   const deniesHere = deniesByDefault(host, identity.tenant)
-  const principals = new Set(acls.flatMap(({ principal }) => /^User:(?!\*$|ANONYMOUS$)(.+)$/s.exec(principal)?.[1] ?? []))
+  const userHere = (name: string) => userOf(host.metadata.image(), identity.tenant, name)
+  const named = acls.flatMap(({ principal }) => /^User:(?!\*$|ANONYMOUS$)(.+)$/s.exec(principal)?.[1] ?? [])
+  const principals = new Set(named.map((name) => (userHere(name) === undefined ? (commonNameIn(name) ?? name) : name)))
   const isOpen = deniesThere && !deniesHere
   const closesDefault =
     isOpen && occasion !== "open promotion" && options.copiesAcls === true && servesOnlySource(context, acls, principals)
@@ -114,7 +117,7 @@ export const compareAccess = async (context: MirrorContext, facts: SourceFacts, 
   const remedy = `${closesDefault ? "promote the mirror or " : ""}run effectmq acl default deny`
   if (closesDefault && occasion === "promotion")
     add("the ACL default here is now deny, because the source refuses what no ACL allows")
-  else if (isOpen) add(`the source refuses what no ACL allows, and this cluster allows it until you ${remedy}`, true)
+  else if (isOpen) add(`the source refuses what no ACL allows, and this cluster allows what has no ACL until you ${remedy}`, true)
   else if (deniesHere && (site?.deniesByDefault === false || facts.acls === "disabled"))
     add("this cluster refuses what no rule allows, and the source allows it")
   if (options.iamRegion !== undefined)
@@ -139,7 +142,6 @@ export const compareAccess = async (context: MirrorContext, facts: SourceFacts, 
       ...naming("rights", "denials that only this cluster has", [...added.deny])
     )
   }
-  const userHere = (name: string) => userOf(host.metadata.image(), identity.tenant, name)
   const users = [...new Set([...principals, ...(facts.users ?? [])])]
   differences.push(
     ...naming(

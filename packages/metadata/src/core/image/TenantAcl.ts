@@ -1,7 +1,9 @@
 /**
  * The ACL rules of one tenant, immutable and indexed. Neither a change nor finding the rules of a client reads the rules of other clients.
  */
-import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { type AclRule, anonymousUser } from "@effectmq/schemas/metadata/AclRule"
+import { canonicalName, commonNameIn } from "@effectmq/schemas/metadata/DistinguishedName"
+import { AclResources } from "./AclResources.js"
 import { compareRules, RuleList } from "./RuleList.js"
 import { Table } from "./Table.js"
 
@@ -9,6 +11,8 @@ export interface RuleSubject {
   readonly user: string | undefined
   readonly clientId: string
   readonly roles?: ReadonlyArray<string> | undefined
+  /** The canonical distinguished name of the client's certificate. */
+  readonly certificate?: string | undefined
 }
 
 const subjectKeyOf = ({ clientId, role, user }: AclRule["who"]): string =>
@@ -20,9 +24,16 @@ const subjectKeyOf = ({ clientId, role, user }: AclRule["who"]): string =>
         ? `role/${role}`
         : "all"
 
+/** A rule that names a certificate is also found by that name, and by the user that the certificate usually logs in as. */
+const certificateKeysOf = (user = ""): ReadonlyArray<string> => {
+  const name = canonicalName(user)
+  return name === undefined ? [] : [`certificate/${name}`, `common-name/${commonNameIn(name) ?? ""}`]
+}
+
 /** The lists that hold a rule. Exactly one of them is that of a subject. */
 const keysOf = ({ effect, validity, who }: AclRule): ReadonlyArray<string> => [
   subjectKeyOf(who),
+  ...certificateKeysOf(who.user),
   ...(effect === "deny" ? ["deny"] : []),
   ...(validity === undefined ? [] : ["timed"])
 ]
@@ -30,13 +41,15 @@ const keysOf = ({ effect, validity, who }: AclRule): ReadonlyArray<string> => [
 const none: ReadonlyArray<AclRule> = []
 
 export class TenantAcl {
-  static readonly empty = new TenantAcl(Table.empty(), RuleList.empty, Table.empty())
+  static readonly empty = new TenantAcl(Table.empty(), RuleList.empty, Table.empty(), AclResources.empty)
 
   private constructor(
     private readonly rulesById: Table<AclRule>,
     /** In the order in which they are tried. */
     readonly rules: RuleList,
-    private readonly listsByKey: Table<RuleList>
+    private readonly listsByKey: Table<RuleList>,
+    /** The resources that Kafka's ACLs name. */
+    readonly resources: AclResources
   ) {}
 
   get size(): number {
@@ -64,9 +77,9 @@ export class TenantAcl {
 
   /** In order, the rules that may concern the subject: those for its user, its client id, one of its roles, or everybody. */
   candidatesFor(subject: RuleSubject, withAllDenials = false): ReadonlyArray<AclRule> {
-    const { clientId, roles = [], user } = subject
+    const { certificate, clientId, roles = [], user = anonymousUser } = subject
     const keys = ["all", `client/${clientId}`, ...roles.map((role) => `role/${role}`)]
-    if (user !== undefined) keys.push(`user/${user}`)
+    keys.push(`user/${user}`, certificate === undefined ? `common-name/${user}` : `certificate/${certificate}`)
     if (withAllDenials) keys.push("deny")
     const lists = keys.map((key) => this.listed(key)).filter(({ length }) => length > 0)
     return lists.length < 2 ? (lists[0] ?? none) : [...new Set(lists.flat())].sort(compareRules)
@@ -83,7 +96,7 @@ export class TenantAcl {
     const rest = this.delete(rule.id)
     let lists = rest.listsByKey
     for (const key of keysOf(rule)) lists = lists.set(key, (lists.get(key) ?? RuleList.empty).with(rule))
-    return new TenantAcl(rest.rulesById.set(rule.id, rule), rest.rules.with(rule), lists)
+    return new TenantAcl(rest.rulesById.set(rule.id, rule), rest.rules.with(rule), lists, rest.resources.changed(rule, 1))
   }
 
   delete(id: string): TenantAcl {
@@ -94,7 +107,7 @@ export class TenantAcl {
       const list = (lists.get(key) as RuleList).without(rule)
       lists = list.first === undefined ? lists.delete(key) : lists.set(key, list)
     }
-    return new TenantAcl(this.rulesById.delete(id), this.rules.without(rule), lists)
+    return new TenantAcl(this.rulesById.delete(id), this.rules.without(rule), lists, this.resources.changed(rule, -1))
   }
 
   private listed(key: string): ReadonlyArray<AclRule> {

@@ -11,7 +11,7 @@ import { encodePingresp } from "../../codec/Ping.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import { noteUnread } from "../noteUnread.js"
 import { resumeParser } from "../resumeParser.js"
-import { reviewRights } from "./ClientRights.js"
+import { mayReceive, reviewRights } from "./ClientRights.js"
 import { ConnectionMachine } from "./ConnectionMachine.js"
 import { pauseFor } from "./pauseFor.js"
 import { awaitsSubscriptionAnswer } from "./inSubscriptionOrder.js"
@@ -208,6 +208,10 @@ export class ClientConnection extends ConnectionMachine {
     if (this.connection.saturated) return true
     if (admission === undefined || session === undefined) return false
     return admission.tenant.isClosed() || admission.tenant.registry.wills.outages.mustDisconnect(session)
+  }
+
+  mayReceive(topic: string): boolean {
+    return mayReceive(this, topic)
   }
 
   reviewRights(): Iterable<void> {

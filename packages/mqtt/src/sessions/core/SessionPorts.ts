@@ -39,6 +39,8 @@ export interface SessionOutput {
     subscriptionIds: ReadonlyArray<number> | undefined
   ): boolean
   pubrel(packetId: number): void
+  /** Whether the client may read this topic. See `Outbound.checksEachMessage`. */
+  mayReceive?(topic: string): boolean
   /** The rates that clients may have are others now. */
   followRate(): void
   /** Ends the connection where the client may not stay; in small steps. */

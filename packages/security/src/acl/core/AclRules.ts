@@ -6,15 +6,17 @@
  * A publish is judged on its topic. A subscription is judged on its filter, because it also gets what is published on topics
  * that do not exist yet: an allow rule applies where its filter covers the whole subscription; a deny rule applies as soon as its
  * filter and the subscription can match one topic. So a subscription that is let in never delivers a topic which an earlier
- * rule denies. The price: a subscription that is wider than every allow rule, or that touches a denied corner, is refused
- * whole, and a client has to subscribe to the parts it may have; allow rules do not add up.
+ * rule denies. MQTT also accepts a subscription that is only allowed in part (`allowsPart`), and then judges each message.
+ *
+ * A denial of all topics also closes the names that begin with `$`, which no wildcard matches: see `withReservedNamesClosed`.
  *
  * `%c` and `%u` in a filter stand for the client id and the user name. Both are chosen by clients, so a value that would change
  * the filter's shape (`+`, `#`, `/`, a null character, or `$` at the front of the filter) is not put in; nor is there one of `%u` for
  * an anonymous client. What cannot be judged then is denied: an allow rule applies to nothing, and a deny rule to everything below the
  * levels in front of that name.
  */
-import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { type AclOperation, type AclRule, anonymousUser } from "@effectmq/schemas/metadata/AclRule"
+import { canonicalName, commonNameIn } from "@effectmq/schemas/metadata/DistinguishedName"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "../../core/Address.js"
 import {
@@ -39,6 +41,8 @@ export interface AclSubject {
   readonly address: string | undefined
   /** Those that it holds now; absent: none. */
   readonly roles?: ReadonlyArray<string> | undefined
+  /** The canonical distinguished name of the certificate with which the client has logged in, if that is known. */
+  readonly certificate?: string | undefined
 }
 
 interface CompiledRule {
@@ -98,6 +102,40 @@ const compiled = (rule: AclRule): CompiledRule => {
   return made
 }
 
+/** A rule can name a certificate. Where the client's certificate is not known, only a denial goes by the common name. */
+const namesUser = ({ effect, who }: AclRule, { certificate, user = anonymousUser }: AclSubject): boolean => {
+  if (who.user === undefined || who.user === user) return true
+  return certificate === undefined
+    ? effect === "deny" && commonNameIn(who.user) === user
+    : canonicalName(who.user) === certificate
+}
+
+const isForEverybody = ({ who }: AclRule): boolean => (who.user ?? who.clientId ?? who.role ?? who.address) === undefined
+
+/** Whether the rule denies its action on all ordinary topics. */
+export const deniesAllTopics = ({ effect, filter, names, operation }: AclRule): boolean =>
+  effect === "deny" && names === undefined && operation === undefined && (filter === "#" || filter === "+/#")
+
+/**
+ * Repeats each denial of all topics at the end, for the names that begin with `$`: groups, transactions, schemas and `$SYS`. So a rule that
+ * allows such a name counts wherever it stands. The exception is a rule for everybody behind a denial for particular clients.
+ */
+const withReservedNamesClosed = (rules: ReadonlyArray<SubjectRule>): ReadonlyArray<SubjectRule> => {
+  const denials = rules.filter(({ rule }) => deniesAllTopics(rule))
+  if (denials.length === 0) return rules
+  const particularAt = rules.findIndex(({ rule }) => deniesAllTopics(rule) && !isForEverybody(rule))
+  const isOverruled = ({ rule }: SubjectRule, at: number) =>
+    particularAt >= 0 && at > particularAt && rule.effect === "allow" && isForEverybody(rule) && rule.filter.startsWith("$")
+  const repeated = (forEverybody: boolean) =>
+    denials.filter(({ rule }) => isForEverybody(rule) === forEverybody).map(({ rule }) => ({ rule, levels: everyTopic }))
+  return [
+    ...rules.filter((one, at) => !isOverruled(one, at)),
+    ...repeated(false),
+    ...rules.filter(isOverruled),
+    ...repeated(true)
+  ]
+}
+
 /** Those of the candidates that concern the subject, in the same order. Without a clock, validities are not looked at. */
 export const rulesOfSubject = (
   candidates: ReadonlyArray<AclRule>,
@@ -108,7 +146,7 @@ export const rulesOfSubject = (
   const address = subject.address === undefined ? "away" : parseAddress(subject.address)
   const chosen: Array<SubjectRule> = []
   for (const rule of candidates) {
-    if (rule.who.user !== undefined && rule.who.user !== subject.user) continue
+    if (!namesUser(rule, subject)) continue
     if (rule.who.clientId !== undefined && rule.who.clientId !== subject.clientId) continue
     if (rule.who.role !== undefined && subject.roles?.includes(rule.who.role) !== true) continue
     if (clock?.holds(rule.validity, rule.effect === "deny") === false) continue
@@ -121,7 +159,7 @@ export const rulesOfSubject = (
       else if (rule.effect === "deny") chosen.push({ rule, levels: deniedInstead(rule.filter, subject) })
     }
   }
-  return chosen
+  return withReservedNamesClosed(chosen)
 }
 
 /** Indexes a list of rules that is not the metadata's, as for a trial. */
@@ -144,10 +182,15 @@ export class AclRules {
 
   /** The rules that concern the subject, in order. Without a clock, validities are not looked at. */
   of(subject: AclSubject, clock?: ValidityClock): ReadonlyArray<SubjectRule> {
-    const ofUser = subject.user === undefined ? undefined : this.byUser.get(subject.user)
+    const ofUser = this.byUser.get(subject.user ?? anonymousUser)
     const indexes = [...this.forAll, ...(ofUser ?? []), ...(this.byClientId.get(subject.clientId) ?? [])].sort((a, b) => a - b)
     const candidates = indexes.map((index) => this.rules[index] as AclRule)
     return rulesOfSubject(candidates, subject, clock)
+  }
+
+  /** Whether a default of allow does not apply to this topic. */
+  closes(_topic: string): boolean {
+    return false
   }
 }
 
@@ -157,8 +200,9 @@ export const rulesOfAnybody = (
   user: string | undefined,
   clock?: ValidityClock
 ): ReadonlyArray<SubjectRule> => {
-  const widened = rules.map((rule) => {
+  const widened = rules.flatMap((rule) => {
     if (rule.effect === "deny") return { ...rule, who: {} }
+    if (rule.who.user === anonymousUser) return []
     return rule.who.user === user ? { ...rule, who: { ...rule.who, user: undefined } } : rule
   })
   return rulesOfSubject(widened, { user: undefined, clientId: "", address: "" }, clock)
@@ -246,6 +290,28 @@ export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string
     if (applies && !isTooWide(rules, rule, "subscribe", filter)) return { allowed, rule }
   }
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "subscribe", filter), rule: undefined }
+}
+
+/** Whether the subject may read some topic that the filter matches. It errs towards true, because each message is then judged. */
+export const allowsPart = (rules: ReadonlyArray<SubjectRule>, filter: string, allowedByDefault: boolean): boolean => {
+  if (!/[+#]/.test(filter)) return false
+  const filterLevels = levelsOf(filter)
+  for (const { levels, rule } of rules) {
+    if (isForNames(rule) || rule.action === "publish" || rule.retain !== undefined) continue
+    const isAllow = rule.effect === "allow"
+    const applies =
+      rule.prefix === true
+        ? (isAllow ? prefixIntersects : prefixCovers)(rule.filter, filter)
+        : (isAllow ? intersectsLevels : coversLevels)(levels, filterLevels)
+    if (applies) return isAllow
+  }
+  return allowedByDefault
+}
+
+/** Whether a rule denies the subscription. A denial of all topics for everybody only stands for the default, and does not count. */
+export const forbids = (rules: ReadonlyArray<SubjectRule>, filter: string): boolean => {
+  const { allowed, rule } = judgeSubscribe(rules, filter, true)
+  return !allowed && rule !== undefined && !(deniesAllTopics(rule) && isForEverybody(rule))
 }
 
 /** As in Kafka, a grant of these operations includes the key's. A denial includes nothing. */

@@ -5,7 +5,8 @@
 import type { Delta } from "@effectmq/metadata/core/image/Delta"
 import { aclOf } from "@effectmq/metadata/core/image/Image"
 import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
-import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { type AclRule, anonymousUser } from "@effectmq/schemas/metadata/AclRule"
+import { canonicalName } from "@effectmq/schemas/metadata/DistinguishedName"
 import { granteeName, roleGrants } from "@effectmq/schemas/metadata/Role"
 import type { RightsChange } from "../../core/RightsChange.js"
 
@@ -17,7 +18,7 @@ const comparedMax = 10_000
 
 export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): RightsChange => ({
   tenant,
-  ...(user === undefined ? {} : { user }),
+  ...(user === undefined || user === anonymousUser || canonicalName(user) !== undefined ? {} : { user }),
   ...(clientId === undefined ? {} : { clientId })
 })
 
@@ -26,7 +27,8 @@ const byRules = (tenant: string, before: TenantAcl, after: TenantAcl): ReadonlyA
     return [{ tenant }]
   const differing = [...before.notIn(after), ...after.notIn(before)]
   const everybody = differing.some(({ who }) => who.user === undefined && who.clientId === undefined)
-  if (everybody || differing.length > narrowMax) return [{ tenant }]
+  const opensOrCloses = differing.some((rule) => before.resources.hasThoseOf(rule) !== after.resources.hasThoseOf(rule))
+  if (everybody || opensOrCloses || differing.length > narrowMax) return [{ tenant }]
   return differing.map(changeOfRule)
 }
 
@@ -46,7 +48,10 @@ export const aclChanges = ({ acls, after: image, tenants, topics, users }: Delta
     const hasGrants = image.definitions.setOf(roleGrants.kind, tenant).byName.has(granteeName("user", user))
     if (hasGrants || aclOf(image, tenant).ofUser(user).length > 0) changes.push({ tenant, user })
   }
-  // A bound topic is read by the right to its filter.
+  // A bound topic is read by the right to its filter, and its ACLs close that filter.
+  for (const { mqttFilter, name, tenant } of topics.added.values()) {
+    if (mqttFilter !== undefined && aclOf(image, tenant).resources.has(name)) changes.push({ tenant })
+  }
   for (const { before, after } of topics.changed.values()) {
     if (before.mqttFilter !== after.mqttFilter) changes.push({ tenant: after.tenant })
   }

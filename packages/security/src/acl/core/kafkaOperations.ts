@@ -1,7 +1,7 @@
 /**
  * Tells Kafka's ACLs, which are the rules with an `operation`, from the other rules of a client.
  */
-import { judgePublish, judgeSubscribe, type SubjectRule } from "./AclRules.js"
+import { deniesAllTopics, judgePublish, judgeSubscribe, type SubjectRule } from "./AclRules.js"
 
 /** See `Permissions.grantsByAction`. */
 export const grantsByAction = (
@@ -10,10 +10,14 @@ export const grantsByAction = (
   topic: string | undefined,
   allowedByDefault: boolean
 ): boolean => {
-  if (topic === undefined && allowedByDefault) return true
   const others = rules.filter(({ rule }) => rule.operation === undefined && rule.names === undefined)
-  if (topic === undefined)
-    return others.some(({ rule }) => rule.effect === "allow" && (rule.action === action || rule.action === "all"))
+  if (topic === undefined) {
+    const isDecisive = ({ rule }: SubjectRule) =>
+      (rule.action === action || rule.action === "all") &&
+      (rule.effect === "allow" || (deniesAllTopics(rule) && rule.retain === undefined))
+    const first = others.find(isDecisive)
+    return first === undefined ? allowedByDefault : first.rule.effect === "allow"
+  }
   return (
     action === "publish" ? judgePublish(others, topic, false, allowedByDefault) : judgeSubscribe(others, topic, allowedByDefault)
   ).allowed

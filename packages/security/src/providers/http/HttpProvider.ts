@@ -11,8 +11,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "../../Audit.js"
 import { AuthenticationFailed, type Credentials } from "../../Authenticator.js"
-import { Authorizer, type Denial, type Permissions, type Subject } from "../../Authorizer.js"
+import { Authorizer, type AuthorizerService, type Denial, type Permissions, type Subject } from "../../Authorizer.js"
 import { requesterOf } from "../../core/Address.js"
+import { asBuiltIn, isBuiltIn } from "../../core/PartGuard.js"
 import { LoginRules } from "../core/LoginRules.js"
 import type { Identity, IdentityProvider } from "../IdentityProvider.js"
 import { AskedRights } from "./AskedRights.js"
@@ -159,6 +160,7 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
           questions: new ClientQuestions(rights, { tenant, user }, requesterOf(tenant, subject.address), requestsFor),
           limitsKeys: options.format === "rabbitmq" && options.topicUrl !== undefined,
           limitsNames: isOwn && options.format === "emqx",
+          limitsTopics: isOwn && (grant.rules ?? options.topicUrl ?? options.resourceUrl) !== undefined,
           usual: ofBroker(subject),
           lenient,
           strict: ofBroker({ ...subject, defaultEffect: "deny" }),
@@ -169,7 +171,8 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
         })
       }
 
-      return {
+      const service: AuthorizerService = {
+        usesAcl: inner.usesAcl,
         permissions: (subject) =>
           permissionsOf(
             subject,
@@ -192,5 +195,6 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
           }
         }
       }
+      return isBuiltIn(inner) ? asBuiltIn(service) : service
     })
   )

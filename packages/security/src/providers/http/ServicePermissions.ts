@@ -1,12 +1,11 @@
 /**
- * The permissions of a client whose rights an HTTP service decides. The rules of its login come first, and then the service's answers.
+ * The permissions of a client whose rights an HTTP service or its token decides. The rules of its login come first, and then the service's answers.
  *
  * | the service says | the result |
  * | --- | --- |
  * | deny, or nothing yet | denied |
  * | allow | allowed, unless one of the broker's own rules denies it |
- * | ignore, for a topic | the broker's rules and its default decide |
- * | ignore, for a queue or an exchange | allowed only by one of the broker's rules, because rights to topics must not open all queues |
+ * | ignore | allowed only by one of the broker's rules; its default applies only to the kinds of names that the service never decides |
  */
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import { type Denial, deniesName, deniesTopic, mayUseName, type NameKind, type Permissions } from "../../Authorizer.js"
@@ -20,11 +19,14 @@ type Action = "publish" | "subscribe"
 export interface ServiceDecisions {
   readonly allowsAll: boolean
   readonly rules: LoginRules
-  readonly questions: ClientQuestions
+  /** A token has all its answers at once. */
+  readonly questions: Pick<ClientQuestions, "verdictOf"> & Partial<Pick<ClientQuestions, "learn" | "withdraw">>
   /** Whether the service judges the keys of topic exchanges. */
   readonly limitsKeys: boolean
   /** Whether the service judges queues and exchanges, or the client's topics. If not, the broker's default applies to names. */
   readonly limitsNames: boolean
+  /** Whether the service gives rights to topics. If so, the broker's default opens no topic, group, transaction or subject. */
+  readonly limitsTopics: boolean
   /** The broker's own permissions with the tenant's default, with a default of allow, and with a default of deny. */
   readonly usual: Permissions
   readonly lenient: Permissions
@@ -40,12 +42,15 @@ const usualQos = 1
 
 export class ServicePermissions implements Permissions {
   private readonly viewsByQos: Array<ServicePermissions> = []
+  readonly learn: Permissions["learn"]
 
   constructor(
     private readonly decisions: ServiceDecisions,
     private readonly qos = usualQos,
     private readonly isQuiet = false
-  ) {}
+  ) {
+    this.learn = decisions.questions.learn?.bind(decisions.questions)
+  }
 
   get quietly(): ServicePermissions {
     return this.isQuiet ? this : new ServicePermissions(this.decisions, this.qos, true)
@@ -55,12 +60,8 @@ export class ServicePermissions implements Permissions {
     return (this.viewsByQos[qos] ??= new ServicePermissions(this.decisions, qos))
   }
 
-  learn(check: (lacksAnswer: () => boolean) => void): Promise<boolean> | undefined {
-    return this.decisions.questions.learn(check)
-  }
-
   withdraw(): void {
-    this.decisions.questions.withdraw()
+    this.decisions.questions.withdraw?.()
   }
 
   publish(topic: string, retain: boolean): boolean {
@@ -81,6 +82,10 @@ export class ServicePermissions implements Permissions {
     const { usual } = this.decisions
     const judge = this.judgeOf(this.ask({ kind: "key", action, exchange, key }), usual, action, `${key} in ${exchange}`)
     return judge !== undefined && usual.key?.(action, exchange, key) !== false
+  }
+
+  forbids(filter: string): boolean {
+    return this.decisions.usual.forbids?.(filter) === true
   }
 
   entersHost(): boolean {
@@ -117,11 +122,12 @@ export class ServicePermissions implements Permissions {
   }
 
   private judgeOfTopic(action: Action, topic: string, retain: boolean): Permissions | undefined {
-    const { allowsAll, rules, usual } = this.decisions
-    if (!allowsAll && ownName.test(topic)) return this.own(usual)
+    const { allowsAll, limitsTopics, rules, strict, usual } = this.decisions
+    const otherwise = limitsTopics ? strict : usual
+    if (!allowsAll && ownName.test(topic)) return this.own(otherwise)
     const use = { kind: "topic", action, topic, qos: this.qos, retain } as const
     const given = allowsAll ? "allow" : rules.judge(use)
-    return this.judgeOf(given === "ignore" ? this.ask(use) : given, usual, action, topic)
+    return this.judgeOf(given === "ignore" ? this.ask(use) : given, otherwise, action, topic)
   }
 
   /** The broker's permissions that have the last word, or undefined for a denial. */

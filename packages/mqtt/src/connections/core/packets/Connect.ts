@@ -13,7 +13,7 @@ import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, LoginExchange, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { pauseFor } from "../pauseFor.js"
-import { judgeReturning } from "../ClientRights.js"
+import { admitAutomatic, judgeReturning } from "../ClientRights.js"
 import { atQos, learnToConnect } from "../learnRights.js"
 import type { MqttOptions } from "../../../MqttOptions.js"
 import { passOn } from "../../passOn.js"
@@ -21,6 +21,7 @@ import { pacedAnswer } from "../../pacedAnswer.js"
 import type { Session } from "../../../sessions/core/Session.js"
 import { fillIn, fillInFilter } from "@effectmq/messaging/topics/core/TopicRewrite"
 import { broadcastQueueFull } from "@effectmq/messaging/routing/Publish"
+import { hasFailed } from "@effectmq/security/core/PartGuard"
 import { followPacketTrace } from "../../followPacketTrace.js"
 import { reportConnack, reportLogin } from "../accessEvents.js"
 import { resumeParser } from "../../resumeParser.js"
@@ -306,7 +307,9 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
     will = { ...will, topic: verdict.topic }
     const permissions = atQos(admission.permissions, will.qos)
     if (!permissions.publish(will.topic, will.retain) || permissions.deniesAsKey?.(will.topic) === true) {
-      refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
+      if (hasFailed(admission.permissions))
+        refuseLogin(machine, { reasonCode: ReasonCode.serverUnavailable, message: "the rights cannot be checked now" })
+      else refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
       return
     }
     // A will cannot be refused when it is due, so clients that connect and drop would fill the queue without a limit.
@@ -400,6 +403,7 @@ const welcome = (machine: ConnectionMachine, session: Session, present: boolean,
   machine.setOutboundAliases(Math.min(packet.topicAliasMaximum, machine.options.topicAliasMaximum))
   machine.followRate()
   if (present) judgeReturning(machine, session)
+  if (machine.state !== "connected") return
   session.attach(machine, machine.receiveMaximum)
   subscribeAutomatically(machine, session)
   const { cleanStart } = packet
@@ -456,6 +460,7 @@ const subscribeAutomatically = (machine: ConnectionMachine, session: Session): v
     if (text === undefined || session.isSubscribed(text)) continue
     const target = rules.subscribe(text, session.clientId, session.user, machine.options)
     if (typeof target === "number" || session.exclusivelyTaken(target)) continue
+    if (!admitAutomatic(session, (machine.admission as Admission).permissions, target.text, target.filter)) continue
     const { qos, noLocal, retainAsPublished, retainHandling } = automatic
     session.subscribe(target, { qos, noLocal, retainAsPublished, retainHandling, subscriptionId: undefined })?.()
   }

@@ -11,6 +11,7 @@ import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import { type Acknowledger, broadcastQueueFull } from "@effectmq/messaging/routing/Publish"
+import { hasFailed } from "@effectmq/security/core/PartGuard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { ParsedPublish } from "../../../codec/ParsedPublish.js"
@@ -21,6 +22,7 @@ import type { ConnectionMachine } from "../ConnectionMachine.js"
 import type { Session } from "../../../sessions/core/Session.js"
 import { originOf } from "../../../sessions/core/Origins.js"
 import { reportCheck } from "../accessEvents.js"
+import { endUnchecked } from "../ClientRights.js"
 import { atQos } from "../learnRights.js"
 
 /** The work that remains after a wait. It may have to wait again. */
@@ -73,7 +75,7 @@ const judgeByService = (
   return learning.then((isAnswered) => () => {
     if (isAnswered || machine.version === 5 || kept.qos === 0) return judgeByService(machine, kept, topic)
     // Older versions can only acknowledge a refused message, and the client would not send it again.
-    return void machine.end(ReasonCode.serverBusy, "the rights cannot be checked now")
+    return void endUnchecked(machine)
   })
 }
 
@@ -85,6 +87,8 @@ const afterJudging = (
 ): Promise<RemainingWork> | undefined => {
   const { context } = machine
   let reasonCode = machine.lastReason
+  if (reasonCode === ReasonCode.notAuthorized && hasFailed((machine.admission as Admission).permissions))
+    return void endUnchecked(machine)
   if (context.accessEvents?.isRead === true && reasonCode !== ReasonCode.topicNameInvalid) {
     reportCheck(machine, "publish", topic, reasonCode === 0, isCached)
   }

@@ -5,6 +5,7 @@ import { encodeSuback } from "../../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../../codec/Packets.js"
 import { ReasonCode } from "../../../codec/ReasonCode.js"
 import type { QoS } from "@effectmq/messaging/messages/Message"
+import { hasFailed } from "@effectmq/security/core/PartGuard"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import {
@@ -21,6 +22,7 @@ import { openHistory } from "../../openHistory.js"
 import { pacedAnswer } from "../../pacedAnswer.js"
 import type { Session } from "../../../sessions/core/Session.js"
 import { reportCheck } from "../accessEvents.js"
+import { admitSubscription } from "../ClientRights.js"
 
 export const handleSubscribe = (machine: ConnectionMachine, packet: SubscribePacket): void => {
   const session = machine.session as Session
@@ -85,9 +87,9 @@ const subscribe = (
   const target = context.rules.subscribe(entry.filter, session.clientId, session.user, machine.options)
   if (typeof target === "number") return target
   const qos = Math.min(entry.qos, machine.options.maximumQos) as QoS
-  const isAllowed = atQos(permissions, qos).subscribe(target.filter)
+  const isAllowed = admitSubscription(session, atQos(permissions, qos), target.text, target.filter)
   reportCheck(machine, "subscribe", target.filter, isAllowed)
-  if (!isAllowed) return ReasonCode.notAuthorized
+  if (!isAllowed) return hasFailed(permissions) ? ReasonCode.unspecifiedError : ReasonCode.notAuthorized
   const isNew = !session.isSubscribed(target.text)
   if (isNew && session.subscriptionCount >= context.options.subscriptionsPerClientMax)
     return refuseAtLimit(machine, session, "the client has too many subscriptions: see mqtt.subscriptionsPerClientMax")

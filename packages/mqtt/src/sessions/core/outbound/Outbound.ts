@@ -12,6 +12,7 @@
  * - In a durable session, PUBLISH of QoS 2 and every PUBREL leave only after the progress that says so is durable. PUBLISH of QoS 2
  *   from a durable shared group leaves only after the group's hand-out is.
  * - Messages of one QoS leave in the order in which they came [MQTT-4.6.0-6]; those sent again in the order of the first time.
+ * - Once a subscription has been allowed only in part, the client's rights are asked for each message that no shared group gives.
  * - Tables and queues are made when they are first needed.
  */
 import type { LogFeed } from "@effectmq/messaging/log/LogFeed"
@@ -40,6 +41,8 @@ export class Outbound implements SlicedWork {
   /** The feed from the log, in a durable session. */
   feed: LogFeed<Match> | undefined = undefined
   histories: HistorySubscriptions | undefined = undefined
+  /** It stays set, because messages may still wait for a subscription that has ended. */
+  checksEachMessage = false
   private window = 0
   /** PUBLISH packets out on this connection. */
   private counted = 0
@@ -75,6 +78,7 @@ export class Outbound implements SlicedWork {
   // --- messages come in
 
   deliver(message: Message, match: Match): void {
+    if (this.withholds(message, match.group)) return
     const qos = lower(message.qos, match.qos)
     // RETAIN as published only where the subscription asks for it [MQTT-3.3.1-12], [MQTT-3.3.1-13].
     const retain = message.retain && match.retainAsPublished
@@ -99,6 +103,10 @@ export class Outbound implements SlicedWork {
     this.replays ??= new Fifo()
     this.replays.push(replay)
     this.pump()
+  }
+
+  private withholds(message: Message, group: MessageGroup | undefined): boolean {
+    return this.checksEachMessage && group === undefined && this.output?.mayReceive?.(message.topic) === false
   }
 
   private take(delivery: Delivery): void {
@@ -187,6 +195,7 @@ export class Outbound implements SlicedWork {
 
   private sendRetained(entry: RetainedEntry, replay: Replay): void {
     const { message } = entry
+    if (this.withholds(message, undefined)) return
     const qos = lower(message.qos, replay.qos)
     if (qos > 0) {
       // Its offset is what names it after a restart.
@@ -201,6 +210,10 @@ export class Outbound implements SlicedWork {
   /** Gives a packet identifier and sends, or waits for the identifier to be durable. */
   private send(delivery: Delivery): void {
     const message = delivery.message as Message
+    if (this.withholds(message, delivery.group)) {
+      if (this.session.durable) this.session.progressMoved()
+      return
+    }
     if (message.expiresAtMs !== 0 && message.isExpired(this.context.nowMs())) {
       // [MQTT-3.3.2-5]
       drop(this.context, this.session, message, delivery.qos, "expired")
