@@ -82,7 +82,11 @@ const ofRules = (all: ReadonlyArray<RuleName>, changes: Partial<Rule>): Change =
 const ban = { tenant, kind: "user", value: names.runner } as const
 
 const changes: Readonly<Record<string, Change>> = {
-  "deleted user of the rules": [deleteUser(names.runner), putUser(names.runner)],
+  // A new user of the same name does not inherit the rules, so they are defined again.
+  "deleted user of the rules": [
+    deleteUser(names.runner),
+    Effect.all([putUser(names.runner), ...ruleNames.map((name) => putRule(name))])
+  ],
   "banned user of the rules": [
     submit({ _tag: "PutBan", ...ban, reason: "", by: "operator" }),
     submit({ _tag: "DeleteBan", ...ban })
