@@ -29,6 +29,12 @@ export class QueueMemory {
     return this.ready.bytes
   }
 
+  /** The queues leave this node with their messages. */
+  close(): void {
+    this.ready.close()
+    this.held.close()
+  }
+
   /** Counts a change of the messages that consumers hold, and returns it. */
   hold(bytes: number): number {
     this.held.change(bytes)

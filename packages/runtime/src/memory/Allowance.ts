@@ -10,7 +10,7 @@ export class Allowance {
   /** Everything that is taken here is also taken from `whole`. */
   constructor(
     private readonly limit: () => number,
-    private readonly whole?: Allowance
+    private whole: Allowance | undefined = undefined
   ) {}
 
   /** It changes with the budget and with the stage of relief. What is already held stays. */
@@ -66,6 +66,13 @@ export class Allowance {
   whenFree(waiter: () => void): void {
     if (this.whole === undefined) (this.waiters ??= new Set()).add(waiter)
     else this.whole.whenFree(waiter)
+  }
+
+  /** For a holder that ends while it holds bytes. They no longer count in the whole, and neither does anything that it does later. */
+  close(): void {
+    const { bytes, whole } = this
+    this.whole = undefined
+    whole?.release(bytes)
   }
 
   /** For the owner of the limit, after it may have risen. */
