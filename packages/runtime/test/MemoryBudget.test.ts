@@ -35,9 +35,9 @@ describe("allowances", () => {
     large.take(50)
     small.take(10)
     expect([large.isFull, small.isFull, whole.bytes]).toEqual([true, false, 60])
- large.close()
- large.release(20)
- expect(whole.bytes).toBe(10)
+    large.close()
+    large.release(20)
+    expect(whole.bytes).toBe(10)
   })
 
   it("report allocations to each watch once", () => {

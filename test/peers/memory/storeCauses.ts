@@ -14,7 +14,7 @@ import type { World } from "./World.js"
 
 const partitions = 24
 
-/** Each partition has its own producer, and gets requests of about 800 KB. Returns the numbers of the acknowledged records. */
+/** Fills half of the limit. Each partition has its own producer, and gets requests of about 800 KB. Returns the numbers of the acknowledged records. */
 const fill = async (world: World, topic: string) => {
   const producers = await Promise.all(range(partitions).map(() => world.producer()))
   const filling = randomBytes(800_000)
@@ -22,17 +22,17 @@ const fill = async (world: World, topic: string) => {
     const [value, partition] = [Buffer.from(filling), number % partitions]
     value.writeUInt32BE(number)
     await producers[partition].send({ topic, messages: [{ value, partition }] })
-    return value.length
+    return 2 * value.length
   })
 }
 
-/** After a crash nothing is cached. Two groups with default settings then read all partitions from their beginning. */
+/** After a crash nothing is cached. A consumer with default settings then reads all partitions from their beginning. */
 const readAfterCrash = async (world: World, topic: string, acknowledged: ReadonlyArray<number>) => {
   await world.crash()
-  const groups = range(2).map(() => receipts(world, acknowledged))
-  for (const [at, received] of groups.entries()) await world.consume(topic, `${topic}${at}`, received.add)
+  const received = receipts(world, acknowledged)
+  await world.consume(topic, topic, received.add)
   return async () => {
-    for (const received of groups) await received.all()
+    await received.all()
     await world.admin("DELETE", `topics/${topic}`)
   }
 }

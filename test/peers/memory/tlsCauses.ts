@@ -3,6 +3,7 @@
  */
 import type { Socket } from "node:net"
 import { Duplex } from "node:stream"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { connect, createSecureContext } from "node:tls"
 import { generate } from "mqtt-packet"
 import { type Cause, destroying, range, writeAtLineRate } from "./Cause.js"
@@ -40,12 +41,16 @@ export const unpacedBurst: Cause = async (world) => {
     rejectUnauthorized: false,
     secureContext: createSecureContext()
   }
-  const sockets = range(4000).map(() => connect(options).on("error", () => {}))
+  const [sockets, outcomes]: [Array<Socket>, Array<Promise<unknown>>] = [[], []]
   world.onStop(destroying(sockets))
-  const outcomes = sockets.map((socket, at) => {
+  for (const at of range(4000)) {
+    const socket = connect(options).on("error", () => {})
+    sockets.push(socket)
     socket.write(generate({ cmd: "connect", clientId: `device-${at}`, keepalive: 0 }))
-    return new Promise((resolve) => socket.once("data", resolve).once("close", resolve))
-  })
+    outcomes.push(new Promise((resolve) => socket.once("data", resolve).once("close", resolve)))
+    // The probes run in this process too.
+    if (at % 200 === 0) await nextTurn()
+  }
   await Promise.all(outcomes)
   return destroying(sockets)
 }

@@ -3,7 +3,7 @@
  */
 import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../Shard.js"
 import { batchPasses } from "../shards/BatchTail.js"
@@ -19,13 +19,13 @@ interface StoredRuns {
 
 /** Looked through at once before others get their turn. */
 const turnBytes = 1024 * 1024
-/** Readers of a shard whose positions are remembered. */
+/** The readers whose positions are remembered. */
 const readersMax = 32
 
 export class ShardReader {
   private readonly cursor = new RecordCursor()
-  /** Where readers are expected to read on. */
-  private readonly expected = new Set<number>()
+  /** The shards and offsets at which readers are expected to read on. */
+  private readonly expected = new Set<string>()
 
   constructor(
     private readonly blocks: BlockReader,
@@ -41,9 +41,10 @@ export class ShardReader {
     const runs = shard.runs
     const first = runIndexOf(runs, fromOffset)
     if (first >= runs.length - 1) return this.collect(shard, runs, first, fromOffset, limitOffset, options)
-    if (this.expected.delete(fromOffset)) void this.readAhead(shard, runs, first, fromOffset).catch(() => {})
+    const name = shardIdToString(shard.id)
+    if (this.expected.delete(`${fromOffset} ${name}`)) void this.readAhead(shard, runs, first, fromOffset).catch(() => {})
     const result = await this.collect(shard, runs, first, fromOffset, limitOffset, options)
-    this.expected.add(result.nextOffset)
+    this.expected.add(`${result.nextOffset} ${name}`)
     for (const oldest of this.expected) {
       if (this.expected.size <= readersMax) break
       this.expected.delete(oldest)
