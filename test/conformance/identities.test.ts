@@ -9,15 +9,12 @@ import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import { clientFinal, clientFirst, parseServerFirst } from "@effectmq/security/sasl/core/Scram"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest"
+import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { type Issued, makeAuthorities } from "../../packages/network/test/support/Authority.js"
 import { startAuthService } from "../support/AuthService.js"
 import { until } from "../support/Until.js"
 import { isGuest, isStandIn, startInProcess } from "./broker.js"
 import { type GuardedProtocol, guardedProtocols, type Identity, listenerOf, logInBy } from "./GuardedClients.js"
-
-// The pairs mostly wait for a cache or a token to expire.
-vi.setConfig({ maxConcurrency: 13 })
 
 const password = "right"
 const adminToken = "the-token-of-the-administrator"

@@ -135,6 +135,7 @@ export const credentialsOf = (machine: ConnectionMachine, packet: ConnectPacket)
   username: packet.username,
   password: packet.password,
   certificateCommonName: machine.connection.peerCertificate?.commonName,
+  certificate: machine.connection.peerCertificate,
   address: machine.connection.remoteAddress,
   request: requestsByConnection.get(machine.connection),
   listener: `mqtt.${anyTransportKindOf(machine.connection.transport, machine.connection.isQuic)}`
