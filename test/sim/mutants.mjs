@@ -306,9 +306,9 @@ export const mutants = {
   },
   "a node that is heard of again stays fenced": {
     suite: "metadata",
-    path: liveness,
-    find: "isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)",
-    replace: "isFenced && nodeLiveness.isThere(node.nodeId, now, -1)",
+    path: "packages/metadata/src/fencing/fencing.ts",
+    find: "!nodeLiveness.isThere(nodeId, now, options.heartbeatMs * 2)",
+    replace: "!nodeLiveness.isThere(nodeId, now, -1)",
     seed: 3
   },
   "an entry is committed when one replica has it": {
@@ -445,8 +445,8 @@ export const mutants = {
   "a node without a quorum keeps its clients": {
     suite: "owners",
     path: "packages/cluster/src/nodes/StepDown.ts",
-    find: "if (cutOffTicks < patienceTicks) return false",
-    replace: "return false",
+    find: "if (shouldBeDown() === isDown) return",
+    replace: "return",
     seed: 1
   },
   "a node believes its own clock": {

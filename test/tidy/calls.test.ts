@@ -188,6 +188,7 @@ describe("calls", () => {
       "packages/cluster/src/ShardGroups.ts": "Metadata",
       "packages/messaging/src/cluster/BrokerNodes.ts": "Metadata",
       "packages/metadata/src/MetadataMember.ts": "NodeTransport",
+      "packages/metadata/src/ObserverMetadata.ts": "NodeTransport",
       "packages/network/src/nodes/relay/Relay.ts": "ConnectionLimits",
       "packages/security/src/authentication/renewsSecrets.ts": "Controller",
       "packages/storage/src/FileEngine.ts": "Meters",

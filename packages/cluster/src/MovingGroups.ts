@@ -8,11 +8,11 @@
 import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Semaphore from "effect/Semaphore"
 import { acceptOwner } from "@effectmq/journal/replica/acceptOwner"
-import { DiskPace } from "@effectmq/journal/replica/DiskPace"
 import { acceptRepair } from "@effectmq/journal/repair/acceptRepair"
 import { Replica } from "@effectmq/journal/replica/Replica"
 import { probe } from "@effectmq/journal/remote/ShardServer"
 import { Controller, randomId } from "@effectmq/metadata/Controller"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import { groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import { hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
@@ -40,6 +40,7 @@ import { isSettled } from "./placement/core/Layout.js"
 import type { Registration } from "./groups/Activation.js"
 import { type BalanceOptions, makeBalancer } from "./placement/Balancer.js"
 import { claimStored } from "./placement/claimStored.js"
+import { commitMeter } from "./groups/commitMeter.js"
 import { GroupLinks } from "./links/GroupLinks.js"
 import { groupMeters, registerGroupMeters } from "./groups/GroupMeters.js"
 import { makeOwnershipHost } from "./ownership/GroupOwnership.js"
@@ -55,7 +56,6 @@ import { replicaView } from "./groups/replicaView.js"
 import { watchQuorum } from "./nodes/StepDown.js"
 import type { PrimaryEpochHost } from "./groups/PrimaryEpoch.js"
 import { onPlacementChange, Wakeup } from "./Wakeup.js"
-import { watchStarvation } from "./nodes/watchStarvation.js"
 import { type GroupController, ShardGroups, type ShardGroupsService } from "./ShardGroups.js"
 import type { SharedStores } from "./sharedStores/SharedStores.js"
 
@@ -111,8 +111,7 @@ const make = (options: MovingGroupsOptions) =>
     const fork = yield* FiberSet.runtime(running)<never>()
     let phase: "starting" | "running" | "stopping" = "starting"
     const isBroker = () => metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") !== false
-    const isStarved = yield* watchStarvation(metadata, nodeId, () => phase === "running")
-    const pace = new DiskPace((message) => void run(Effect.logWarning(message)))
+    if (metadata.health !== undefined) metadata.health.commitMeter = commitMeter(locals)
     const turns = new Map<number, Semaphore.Semaphore>()
     const balancer = yield* makeBalancer(nodeId, transport, options.balance)
     const host: PrimaryEpochHost = {
@@ -142,7 +141,6 @@ const make = (options: MovingGroupsOptions) =>
       ...host,
       run,
       takesGroups: () => phase === "running" && isBroker(),
-      isStarved,
       takeDiscardRequest: (name) => logEngine.takeDiscardRequest?.(name) === true,
       fork: (effect) => void fork(Effect.interruptible(effect))
     })
@@ -178,7 +176,6 @@ const make = (options: MovingGroupsOptions) =>
         volatileEngines,
         logEngine: inGroup(logEngine),
         run,
-        pace,
         warn
       })
       return new LocalGroup(groupId, replica, host, incarnation, tier)
@@ -230,7 +227,8 @@ const make = (options: MovingGroupsOptions) =>
           {
             replicaFor,
             isPast,
-            canOwn: (groupId) => phase === "running" && !isStarved() && !pace.isSlow && locals.get(groupId)?.hasFailed() === false
+            canOwn: (groupId) =>
+              phase === "running" && !isOnProbation(metadata.image(), nodeId) && locals.get(groupId)?.hasFailed() === false
           },
           link
         )
@@ -288,11 +286,14 @@ const make = (options: MovingGroupsOptions) =>
       groupsOf(image).every((group) => {
         if (isOffline(image, group)) return true
         const isServed = host.active.some(({ groupId, isServing }) => groupId === group.groupId && isServing)
-        if (!storesOn(group, nodeId)) return isServed || preferredOwnerOf(group) !== nodeId
+        if (!storesOn(group, nodeId)) return isServed || preferredOwnerOf(group) !== nodeId || isOnProbation(image, nodeId)
         if (isImplicit(group) && sharesPartitions(image)) return false
         if (!isBroker()) return group.inSync.includes(nodeId)
         if (group.owner === nodeId && !isServed) return false
-        return group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, group.target[0] as number))
+        const preferred = group.target[0] as number
+        return (
+          group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, preferred) || isOnProbation(image, preferred))
+        )
       })
 
     const beforeStop: Array<Effect.Effect<void>> = []

@@ -3,11 +3,26 @@
  * Adapters: those of `MetadataStore` and `ObserverMetadata`.
  */
 import type { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
+import type { HealthReport } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type { Delta } from "./core/image/Delta.js"
 import type { Image } from "./core/image/Image.js"
+
+/** Measures the writes of this node's shard groups. */
+export interface CommitMeter {
+  read(): Pick<HealthReport, "commitMs" | "slowest" | "storeMs">
+  /** Commits an empty entry, so that an idle node has a figure too. */
+  sample(): void
+}
+
+/** The measurements that this node's heartbeats carry to the leader. */
+export interface NodeHealthService {
+  commitMeter: CommitMeter | undefined
+  /** Whether large frames reach less than half of these nodes, counting this one. Only the nodes that are being probed count. */
+  isCutOffFrom(nodeIds: ReadonlyArray<number>): boolean
+}
 
 export interface MetadataService {
   /** The newest image of this node: committed, and so never taken back. Other nodes may have a newer one. */
@@ -23,6 +38,8 @@ export interface MetadataService {
   staleMs(): number
   /** True if the leader has accepted no recent heartbeat of this node, so that it may have fenced the node and moved its shard groups. */
   mayBeFenced(): boolean
+  /** Absent if the adapter sends no heartbeats. */
+  readonly health?: NodeHealthService
   /**
    * What keeps this node from its part in the metadata, as the rest of a sentence about the node: damage, which ends with a new start of a
    * mended node, or a full disk, which ends with space. undefined while all is well.

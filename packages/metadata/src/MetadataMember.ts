@@ -33,12 +33,15 @@ import { Deadlines } from "./time/Deadlines.js"
 import { Forwarder } from "./commands/Forwarder.js"
 import { type IntroductionError, type IntroductionParts, introduce, isEmpty } from "./membership/Introduction.js"
 import * as Leaders from "./membership/Leaders.js"
+import { FailureDetector } from "./liveness/FailureDetector.js"
+import { fencing } from "./fencing/fencing.js"
 import { HeartbeatLease } from "./liveness/HeartbeatLease.js"
 import * as Liveness from "./liveness/Liveness.js"
 import * as MemberPeer from "./peers/MemberPeer.js"
 import { MembershipState, type Problem } from "./membership/MembershipState.js"
 import { noSpaceHere, readUnavailableOf } from "./replication/raftErrors.js"
 import { register, usable } from "./membership/Registration.js"
+import { NodeHealth } from "./liveness/NodeHealth.js"
 import { NodeLiveness } from "./liveness/NodeLiveness.js"
 import { watchMembership } from "./membership/MembershipWatch.js"
 import { staleClock } from "./time/staleClock.js"
@@ -199,6 +202,7 @@ export const make = (
     const initialMembers = introduced === "begins" ? options.initialMembers : []
 
     const runFork = Effect.runForkWith(yield* Effect.context<never>())
+    const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope, { startImmediately: true }))
     const nodeLiveness = new NodeLiveness()
     const complain = (message: string, ...details: ReadonlyArray<unknown>) => void runFork(Effect.logError(message, ...details))
     const clock = yield* nodeClock
@@ -234,7 +238,7 @@ export const make = (
       noSpace: noSpaceOf(raft),
       leaders,
       forwarder,
-      deadlines: new Deadlines((effect) => void runFork(Effect.forkIn(effect, scope, { startImmediately: true }))),
+      deadlines: new Deadlines(fork),
       options: {
         submitMsMax: options.submitMsMax ?? submitMsMax,
         commandsWaitingMax: options.machine?.commandsWaitingMax ?? machineDefaults.commandsWaitingMax
@@ -248,20 +252,25 @@ export const make = (
     const readable = metadataOf(machine, raft, membershipState, problemNow)
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const lease = new HeartbeatLease(liveness.silentMsMax)
-    const metadata: MetadataService = { ...readable, staleMs: yield* staleClock(readable.isStale), mayBeFenced: lease.hasEnded }
+    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+    const health = new NodeHealth({ nodeId, image: readable.image, transport, silentMsMax: liveness.silentMsMax, fork })
+    const detector = new FailureDetector()
+    const staleMs = yield* staleClock(readable.isStale)
+    const metadata: MetadataService = { ...readable, staleMs, mayBeFenced: lease.hasEnded, health }
     const membership = () => raft.status().membership
     const local = { report: MemberPeer.report(raft, machine, membershipState) }
     const status = clusterStatus({ nodeId, local, peers, membership, metadata })
-    const peer = MemberPeer.make({ raft, machine, nodeLiveness, peers, time, report: local.report, status })
+    const peer = MemberPeer.make({ raft, machine, nodeLiveness, detector, peers, time, report: local.report, status })
     yield* localPeer.install(peer)
 
     const { replica } = machine
     const diverged = (problem: string) => machine.fail(problem)
-    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, time, lease, diverged }, liveness))
+    yield* Effect.forkScoped(
+      Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, time, lease, health, detector, diverged }, liveness)
+    )
 
-    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
     const isRefused = transport === undefined ? undefined : refusalOf(transport)
-    yield* Effect.forkScoped(Liveness.fencing({ nodeId, leadership, replica, nodeLiveness, isRefused }, liveness))
+    yield* Effect.forkScoped(fencing({ nodeId, controller, raft, replica, nodeLiveness, detector, isRefused }, liveness))
     yield* watchOwnFencing(nodeId, machine.view)
     const clusterId = () => metadata.image().cluster?.clusterId
     const registered = yield* Deferred.make<void, MetadataError>()

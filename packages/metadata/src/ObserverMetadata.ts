@@ -2,6 +2,7 @@
  * `Metadata`, `Controller` and `ClusterControl` of a node that has no part in the Raft group: it keeps the image in memory, follows the
  * log of a member (replication/Following), and passes changes and linearizable reads on.
  */
+import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import type { NodeReport } from "@effectmq/schemas/admin/Cluster"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import type { Node } from "@effectmq/schemas/metadata/Node"
@@ -14,6 +15,7 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { ClusterControl, type ClusterControlService } from "./ClusterControl.js"
@@ -31,6 +33,7 @@ import { makeImageHash } from "./replication/imageHash.js"
 import * as Leaders from "./membership/Leaders.js"
 import { HeartbeatLease } from "./liveness/HeartbeatLease.js"
 import * as Liveness from "./liveness/Liveness.js"
+import { NodeHealth } from "./liveness/NodeHealth.js"
 import { notLeader } from "./replication/Outcomes.js"
 import { register, usable } from "./membership/Registration.js"
 import { sharedRuns } from "./time/sharedRuns.js"
@@ -172,6 +175,8 @@ export const make = (
     ).pipe(Effect.timeoutOrElse({ duration: waitMsMax, orElse: () => Effect.fail(noMajority) }))
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const lease = new HeartbeatLease(liveness.silentMsMax)
+    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+    const health = new NodeHealth({ nodeId, image: () => view.image(), transport, silentMsMax: liveness.silentMsMax, fork })
     const metadata: MetadataService = {
       image: () => view.image(),
       sync: Effect.map(
@@ -184,6 +189,7 @@ export const make = (
       isStale: () => following.isStale,
       staleMs: yield* staleClock(() => following.isStale),
       mayBeFenced: lease.hasEnded,
+      health,
       fault: () => problemFound,
       isRemoved: () => false,
       changes: view.changes,
@@ -247,7 +253,7 @@ export const make = (
     const time = yield* keepTime(yield* nodeClock, nodeId)
     const diverged = (problem: string) => following.stop(problem)
     yield* Effect.forkScoped(
-      Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, time, lease, diverged }, liveness)
+      Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, time, lease, health, diverged }, liveness)
     )
     yield* watchOwnFencing(nodeId, view)
 

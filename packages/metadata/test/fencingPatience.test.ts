@@ -3,7 +3,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { expect, it } from "vitest"
 import { implicitGroup } from "../src/core/placement/Groups.js"
 import { emptyImage } from "../src/core/image/Image.js"
-import { FencingPatience } from "../src/liveness/FencingPatience.js"
+import { FencingPatience } from "../src/fencing/FencingPatience.js"
 
 /** Node 1 was fenced and came back so often, all at time 0. Node 2 took over a group at 10 s. */
 const after = (fences: number, hasStopped = false) => {

@@ -10,12 +10,14 @@ import { hashToHex } from "../src/core/log/EntryChain.js"
 import { emptyImage, type Image } from "../src/core/image/Image.js"
 import { Replica } from "../src/core/log/Replica.js"
 import { Table } from "../src/core/image/Table.js"
+import { FailureDetector } from "../src/liveness/FailureDetector.js"
 import { HeartbeatLease } from "../src/liveness/HeartbeatLease.js"
 import { ImageView } from "../src/views/ImageView.js"
 import type { Leaders } from "../src/membership/Leaders.js"
 import * as Liveness from "../src/liveness/Liveness.js"
 import * as MemberPeer from "../src/peers/MemberPeer.js"
 import { NodeLiveness } from "../src/liveness/NodeLiveness.js"
+import { idleHealth } from "./support/idleHealth.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
 /** What a member answers to node 2, which it knows with store "s", and whether it counts it as heard of. */
@@ -33,7 +35,8 @@ const heard = async (storeId: string | undefined, leadsInTerm: number, release =
   const peer = MemberPeer.make({
     raft: raft as unknown as RaftNodeService,
     machine,
-    nodeLiveness
+    nodeLiveness,
+    detector: new FailureDetector()
   } as unknown as MemberPeer.MemberPeerParts)
   const clockMs = 10_000_000
   const request = { nodeId: 2, index: 0, clockMs, ...(storeId === undefined ? {} : { storeId }) }
@@ -75,7 +78,7 @@ const divergence = async (leaderId: number, hash: string | undefined) => {
   const diverged = (found: string) => {
     problem = found
   }
-  const parts = { nodeId: 3, storeId: "s", replica: new Replica(), leaders, peers, diverged }
+  const parts = { nodeId: 3, storeId: "s", replica: new Replica(), leaders, peers, health: idleHealth(), diverged }
   const beating = Effect.runFork(Liveness.heartbeats(parts, { ...Liveness.defaultOptions, heartbeatMs: 1 }))
   await until(() => beats >= 2)
   await Effect.runPromise(Fiber.interrupt(beating))
@@ -100,7 +103,16 @@ it("the lease ends before the leader fences a silent node, and at once if the no
   const peers = { at: () => ({ heartbeat: () => answer }) } as unknown as ClusterPeersService
   const leaders = { now: () => ({ member: memberOf(1), term: 1 }), silent: () => undefined } as unknown as Leaders
   const lease = new HeartbeatLease(silentMsMax)
-  const parts = { nodeId: 3, storeId: undefined, replica: new Replica(), leaders, peers, lease, diverged: () => undefined }
+  const parts = {
+    nodeId: 3,
+    storeId: undefined,
+    replica: new Replica(),
+    leaders,
+    peers,
+    lease,
+    health: idleHealth(),
+    diverged: () => undefined
+  }
   const beating = Effect.runFork(Liveness.heartbeats(parts, Liveness.defaultOptions))
   const hasEndedAfter = async (next: typeof answer, durationMs: number) => {
     answer = next

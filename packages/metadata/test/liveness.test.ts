@@ -12,8 +12,11 @@ import { emptyImage } from "../src/core/image/Image.js"
 import { Replica } from "../src/core/log/Replica.js"
 import { Table } from "../src/core/image/Table.js"
 import type { Leader, Leaders } from "../src/membership/Leaders.js"
+import { FailureDetector } from "../src/liveness/FailureDetector.js"
+import { type FencingParts, fencing } from "../src/fencing/fencing.js"
 import * as Liveness from "../src/liveness/Liveness.js"
 import { NodeLiveness } from "../src/liveness/NodeLiveness.js"
+import { idleHealth } from "./support/idleHealth.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
 const running: Array<Fiber.Fiber<unknown>> = []
@@ -27,7 +30,7 @@ const passes = (ms: number) => vi.advanceTimersByTimeAsync(ms)
 const options = { heartbeatMs: 1_000, silentMsMax: 6_000 }
 
 /** Node 1, which leads itself and node 2 where the test says so. */
-const leading = (term: number, isRefused?: Liveness.FencingParts["isRefused"]) => {
+const leading = (term: number, isRefused?: FencingParts["isRefused"]) => {
   const submitted: Array<string> = []
   const nodeLiveness = new NodeLiveness()
   const node = { term, version, fencedAtMs: undefined as number | undefined, refuses: 0 }
@@ -57,8 +60,10 @@ const leading = (term: number, isRefused?: Liveness.FencingParts["isRefused"]) =
       })
   } as unknown as ControllerService
   const leadership = () => (node.term === 0 ? undefined : { term: node.term, memberIds: [], submit: controller.submit })
-  const parts = { nodeId: 1, leadership, replica, nodeLiveness, isRefused }
-  running.push(Effect.runFork(Liveness.fencing(parts, options)))
+  const raft = { status: vi.fn(), transferLeadership: vi.fn() }
+  const detector = new FailureDetector()
+  const parts = { nodeId: 1, controller: { ...controller, leadership }, raft, replica, nodeLiveness, detector, isRefused }
+  running.push(Effect.runFork(fencing(parts, options)))
   const beats = async (count: number) => {
     for (let beat = 0; beat < count; beat++) {
       nodeLiveness.heard(2, performance.now())
@@ -155,7 +160,15 @@ const beating = async (leader: Leader | undefined, answer: ReturnType<MetadataPe
     silent: () => void seen.silent++,
     after: () => Effect.never
   }
-  const parts = { nodeId: 3, storeId: "s", replica: new Replica(), leaders, peers, diverged: () => undefined }
+  const parts = {
+    nodeId: 3,
+    storeId: "s",
+    replica: new Replica(),
+    leaders,
+    peers,
+    health: idleHealth(),
+    diverged: () => undefined
+  }
   // Heartbeats are sent at multiples of their period.
   vi.setSystemTime(0)
   running.push(Effect.runFork(Liveness.heartbeats(parts, options)))

@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
 import { Replica } from "../src/core/log/Replica.js"
 import { ImageView } from "../src/views/ImageView.js"
+import { FailureDetector } from "../src/liveness/FailureDetector.js"
 import * as MemberPeer from "../src/peers/MemberPeer.js"
 import { doneWith, type Offer, unavailable } from "../src/replication/Outcomes.js"
 import type { MetadataMachine } from "../src/replication/MetadataMachine.js"
@@ -62,7 +63,7 @@ const memberWith = (
       return () => void takenBack++
     }
   } as unknown as MetadataMachine
-  const peer = MemberPeer.make({ raft, machine } as MemberPeer.MemberPeerParts)
+  const peer = MemberPeer.make({ raft, machine, detector: new FailureDetector() } as MemberPeer.MemberPeerParts)
   return { becomes, changes, offers, peer, takenBack: () => takenBack, transfers }
 }
 

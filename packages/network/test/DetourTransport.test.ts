@@ -27,6 +27,7 @@ const detoured = (base: Layer.Layer<NodeTransport>, tickMs?: number) =>
   DetourTransport.layer({
     addressOf: (nodeId) => (nodeId <= 4 ? targetOf(nodeId).address : undefined),
     candidates: () => [1, 2, 3, 4].map(targetOf),
+    mayEcho: () => true,
     tickMs
   }).pipe(Layer.provide([base, PrometheusMeters.layerMemory, Logger.layer([])]))
 

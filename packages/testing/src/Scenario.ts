@@ -27,8 +27,15 @@ export const faultKinds = [
   "hangDisk",
   "damageFile",
   "recreate",
-  "wrongClock"
+  "wrongClock",
+  "loseLargeFrames",
+  "flap",
+  "lateFrames"
 ] as const
+
+const sickNetworks = ["loseLargeFrames", "flap", "lateFrames"] as const
+/** `scenarioOf` adds at most one wrong clock and one sick network to the other faults. */
+const addedKinds: ReadonlyArray<FaultKind> = ["wrongClock", ...sickNetworks]
 
 /** Each is the arrival of a message between nodes. */
 export const moments = [
@@ -114,7 +121,7 @@ const clusters: ReadonlyArray<readonly [weight: number, Scenario["nodes"]]> = [
 export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenario => {
   const random = new SeededRandom(seed, 10)
   const nodes = givenNodes ?? random.weighted(clusters)
-  const possible = nodes.length === 1 ? alone : faultKinds.filter((kind) => kind !== "wrongClock")
+  const possible = nodes.length === 1 ? alone : faultKinds.filter((kind) => !addedKinds.includes(kind))
   const kinds = [random.pick(possible), ...possible.filter(() => random.chance(0.4))]
   const faults = Array.from({ length: random.int(4, 14) }, (): Fault => {
     const fault = {
@@ -129,11 +136,17 @@ export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenar
   const candidates = faults.filter(({ kind }) => !neverLong.includes(kind))
   const long = candidates.length > 0 && random.chance(0.5) ? random.pick(candidates) : undefined
   const withLong = faults.map((fault) => (fault === long ? { ...fault, durationMs: random.weighted(longDurationsMs) } : fault))
-  if (!random.chance(0.25)) return { seed, nodes, faults: withLong }
+  const add = (kind: FaultKind, durationsMs: ReadonlyArray<number>) => {
+    const fault = { kind, afterMs: 2_500, durationMs: random.pick(durationsMs), node: random.int(0, nodes.length - 1) }
+    withLong.splice(random.int(0, withLong.length), 0, fault)
+  }
   // The longer duration outlasts the interval of retention.
-  const [durationMs, node] = [random.pick([3_000, 35_000]), random.int(0, nodes.length - 1)]
-  const wrongClock: Fault = { kind: "wrongClock", afterMs: 2_500, durationMs, node }
-  return { seed, nodes, faults: withLong.toSpliced(random.int(0, faults.length), 0, wrongClock) }
+  if (random.chance(0.25)) add("wrongClock", [3_000, 35_000])
+  if (nodes.length > 1 && random.chance(0.3)) {
+    const kind = random.pick(sickNetworks)
+    add(kind, kind === "lateFrames" ? [3_000, 5_000] : [7_000, 35_000])
+  }
+  return { seed, nodes, faults: withLong }
 }
 
 /** A replicated cluster with only planned operations. */

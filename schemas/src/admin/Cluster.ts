@@ -4,6 +4,7 @@
 import { GroupStatus } from "./ShardGroups.js"
 import * as Schema from "effect/Schema"
 import { NodeRole } from "../metadata/Node.js"
+import { NodeFailure } from "../metadata/NodeAdmission.js"
 import { isNodeAddress } from "../config/ClusterNodes.js"
 
 export const ClusterRole = Schema.Literals(["leader", "follower", "candidate", "learner", "observer"])
@@ -57,8 +58,10 @@ export const ClusterNode = Schema.Struct({
   /** Of the software. */
   version: Schema.String,
   part: NodePart,
-  /** Silent for so long that the leader gives its work to others. */
+  /** The leader has given its work to others, because it is silent or cannot do that work. */
   fenced: Schema.Boolean,
+  /** Present while the node gets no shard groups back because of this failure. */
+  probation: Schema.optional(NodeFailure),
   /** Absent where nodes share nothing, and until it has registered. */
   roles: Schema.optional(Schema.Array(NodeRole)),
   /** What is there and on no other node; absent where nodes share nothing. */

@@ -31,11 +31,12 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes.",
   "data-unreachable": "Restart the offline nodes: they hold the only copy of some data.",
   "replicas-missing":
-    "Start the nodes that are down, or add one. Data with one copy is replicated with effectmq cluster replicate.",
+    "effectmq doctor names the nodes whose replicas are missing. Data with one copy is replicated with effectmq cluster replicate.",
   "clock-wrong":
     "Correct the clock, for example with NTP. If a single node's clock is right, wait or set node.clockGraceMinutes to 0 for a moment.",
   "links-cut": "Fix the network or firewall between these nodes. Clients are served meanwhile, with one more hop.",
   "encryption-missing": "Restart this node with the cluster's master key, in encryption.keyFile or encryption.vault.url.",
+  "nodes-failing": "Check the disk, processor and network of these nodes. They get their shard groups back once they work again.",
   "nodes-silent": "Start these nodes or fix the network. Remove a node that is gone for good with effectmq cluster remove."
 }
 

@@ -23,6 +23,20 @@ export const damagedNodes = definitionKind("damaged-nodes", Schema.Struct({ stor
 /** A node that has begun an orderly stop at this time, and has not caught up since. */
 export const stoppedNodes = definitionKind("stopped-nodes", Schema.Struct({ atMs: Schema.Number }), { countMax: 100_000 })
 
+export const NodeFailure = Schema.Struct({
+  cause: Schema.Literals(["silence", "commits", "links"]),
+  /** A clause about the node for operators, which names the affected links or shard group. */
+  reason: Schema.String
+})
+export type NodeFailure = typeof NodeFailure.Type
+
+/** A node that has failed recently. While it is on probation, it owns a shard group only if no other node can. */
+export const failedNodes = definitionKind(
+  "failed-nodes",
+  Schema.Struct({ ...NodeFailure.fields, isOnProbation: Schema.Boolean, probationCount: Schema.Int }),
+  { countMax: 100_000 }
+)
+
 /** What an encrypted cluster asks of a node. */
 export const KeyDemand = Schema.Struct({
   /** The node's master key must unwrap one of these. */

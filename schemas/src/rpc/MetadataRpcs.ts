@@ -110,6 +110,25 @@ export const Follow = Rpc.make("Follow", {
   stream: true
 })
 
+/** What a node has recently measured of itself. A figure is absent if the node has no recent sample. */
+export const HealthReport = Schema.Struct({
+  /** The longest wait for a commit among the replicated groups whose primary the node is. */
+  commitMs: Schema.optional(Schema.Int),
+  /** The group with that wait, if other replicas could take it over. `stalledMs` is the time for which it has committed nothing. */
+  slowest: Schema.optional(Schema.Struct({ groupId: Schema.Int, stalledMs: Schema.Int })),
+  /** The longest time that one of its replicas has taken to store entries. */
+  storeMs: Schema.optional(Schema.Int),
+  /** `failing`: large frames do not reach most of the nodes that it has probed. `unknown`: a link is silent, and the probes have no result yet. */
+  links: Schema.optional(Schema.Literals(["sound", "failing", "unknown"])),
+  /** The nodes whose links are silent, or whose probes keep failing. */
+  unreached: Schema.optional(Schema.Array(Schema.Int))
+})
+export type HealthReport = typeof HealthReport.Type
+
+/** What the leader asks all nodes to measure even if they are idle. `links` includes `commits`. */
+export const Measurement = Schema.Literals(["commits", "links"])
+export type Measurement = typeof Measurement.Type
+
 /**
  * A sign of life, to the leader. It answers the hash of its chain at `index` where it knows it, so that the caller can tell whether
  * it has another one.
@@ -120,7 +139,9 @@ export const Heartbeat = Rpc.make("Heartbeat", {
     storeId: Schema.optional(Schema.String),
     index: Schema.Int,
     /** What the caller's clock says, in ms since 1970. */
-    clockMs: Schema.optional(Schema.Int)
+    clockMs: Schema.optional(Schema.Int),
+    /** Release 0.10.0 neither sends nor reads it. */
+    health: Schema.optional(HealthReport)
   },
   success: Schema.Struct({
     /** 0: not known to the one that was asked. The call counted only where this is the one that was asked. */
@@ -130,6 +151,7 @@ export const Heartbeat = Rpc.make("Heartbeat", {
     registered: Schema.Boolean,
     fenced: Schema.Boolean,
     hash: Schema.optional(Schema.String),
+    measure: Schema.optional(Measurement),
     /** The agreed time. It is null until the leader knows enough clocks, and absent in an observer's answer. */
     time: Schema.optional(Schema.NullOr(Schema.Struct({ earliestMs: Schema.Finite, latestMs: Schema.Finite })))
   })

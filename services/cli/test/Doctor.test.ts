@@ -140,6 +140,16 @@ describe("doctor", () => {
     ["backups warning backup-partial", inGroup({ replicas: [3] }, onNode3({ lastBackupAtMs: undefined }))]
   ])("finds %s", (finding, facts) => expect(found(facts)).toEqual([finding]))
 
+  it("names a node with bad links, and does not advise starting it", () => {
+    const probation = { cause: "links", reason: "its links to node 1 and node 2 do not carry large packets" } as const
+    const nodes = [member(1), member(2), { ...member(3), fenced: true, probation }]
+    const facts = inGroup({ state: "degraded", inSync: [1, 2] }, inCluster({ nodes }, twoNodes))
+    const text = reportText(diagnose(facts)).replace(/\s+/g, " ")
+    expect(found(facts)).toEqual(["health error node-failing", "replicas error groups-degraded"])
+    expect(text).toContain(`Node 3: The node is fenced, because ${probation.reason}. Fix: Check the MTU`)
+    expect(text).not.toContain("Start")
+  })
+
   it("does not take a slow answer for a wrong clock", () => {
     expect(found({ ...onNode3({ nowMs: nowMs + 8000 }), answeredAtMs: nowMs + 9000 })).toEqual([])
   })

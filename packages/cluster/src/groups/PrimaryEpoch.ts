@@ -5,9 +5,10 @@
  * counting until the metadata show a later revision, since a command that timed out may still be applied.
  */
 import { msUntilTick } from "@effectmq/runtime/clock/Ticks"
-import { Owner } from "@effectmq/journal/owner/Owner"
+import { Owner, type ReplicaProgress } from "@effectmq/journal/owner/Owner"
 import type { Replica } from "@effectmq/journal/replica/Replica"
 import { stamp } from "@effectmq/metadata/Controller"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import { changed, groupOf, isAlive, isOffline, nextEpoch } from "@effectmq/metadata/core/placement/Groups"
 import type { NodeLinkAcceptor } from "@effectmq/network/nodes/NodeTransport"
 import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
@@ -118,6 +119,26 @@ export class PrimaryEpoch {
         return { nodeId, copiedBytes, lagBytes }
       })
     }
+  }
+
+  /** A group with fewer than three replicas waits for each of them, so its pace says nothing about its primary. */
+  get commitPace(): Owner["commitPace"] {
+    return (this.group?.replicas.length ?? 0) < 3 ? undefined : this.owner?.commitPace
+  }
+
+  /** Whether the other replicas could go on without this one. */
+  get hasSuccessor(): boolean {
+    const { group, owner } = this
+    if (group === undefined || owner === undefined) return false
+    return ownerStep(group, (nodeId) => this.progressOf(owner, nodeId), true) !== undefined
+  }
+
+  /** Commits an empty entry. Returns false if this group has no pace to measure. */
+  sampleCommit(): boolean {
+    const { activation, group, owner } = this
+    if (owner?.isOpen !== true || !activation.isServing || (group?.replicas.length ?? 0) < 3) return false
+    void owner.barrier()
+    return true
   }
 
   isFollowedBy(nodeId: number): boolean {
@@ -285,25 +306,33 @@ export class PrimaryEpoch {
     })
   }
 
+  private progressOf(owner: Owner, nodeId: number): ReplicaProgress & { readonly isOnProbation: boolean } {
+    const { host } = this
+    const image = host.metadata.image()
+    const { canOwn, isInSync, ...progress } = owner.progressOf(nodeId)
+    const mayHandOver = host.isStopping() || !this.hasFailed()
+    return {
+      ...progress,
+      isInSync: isInSync && isAlive(image, nodeId),
+      canOwn: canOwn && mayHandOver,
+      isOnProbation: isOnProbation(image, nodeId)
+    }
+  }
+
   private nextStep(owner: Owner, group: ShardGroup): OwnerStep | undefined {
     const { host, replica } = this
+    const image = host.metadata.image()
     const isStopping = host.isStopping()
-    const progressOf = (nodeId: number) => {
-      const { canOwn, isInSync, ...progress } = owner.progressOf(nodeId)
-      return {
-        ...progress,
-        isInSync: isInSync && isAlive(host.metadata.image(), nodeId),
-        canOwn: canOwn && (isStopping || !this.hasFailed())
-      }
-    }
+    const progressOf = (nodeId: number) => this.progressOf(owner, nodeId)
     const { logEngine } = replica.options
     // A full disk may still take small writes, while it refuses the entry that the replica needs next.
     const isDiskUnusable =
       logEngine.fenced() !== undefined || (replica.fault !== undefined && logEngine.space?.isExhausted() === true)
     const mustLeave = isStopping || isDiskUnusable
-    // A slow primary goes on as usual while no other replica can take over.
-    const leaving = !mustLeave && replica.options.pace?.isSlow === true ? ownerStep(group, progressOf, true) : undefined
-    return leaving ?? ownerStep(group, progressOf, mustLeave, this.isOverdue(group))
+    // A primary on probation goes on as usual while no better replica can take over.
+    const leaving = isOnProbation(image, host.nodeId) ? ownerStep(group, progressOf, true) : undefined
+    if (leaving?.is === "handOver" && !isOnProbation(image, leaving.to)) return leaving
+    return ownerStep(group, progressOf, mustLeave, this.isOverdue(group))
   }
 
   /** A group that is written directly has nobody to keep up with, whatever an epoch with a journal has reported. */
@@ -356,8 +385,8 @@ export class PrimaryEpoch {
         const opened = yield* this.openForDeparture(group)
         yield* this.deactivate(group.epoch + 1)
         yield* attempt(() => owner.sendVolatile(to))
-        // A slow disk may need longer than a barrier waits. If the replicas stay the same, the group can move as in a failover.
-        if (this.replica.options.pace?.isSlow === true && isSameSet(replicas, opened.replicas))
+        // A node on probation may need longer than a barrier waits. If the replicas stay the same, the group can move as in a failover.
+        if (isOnProbation(this.host.metadata.image(), this.host.nodeId) && isSameSet(replicas, opened.replicas))
           yield* Effect.ignore(changeGroup(this.host, opened, this.passedTo(opened, to)))
         else yield* this.propose(owner, opened, replicas, this.passedTo(opened, to))
       })

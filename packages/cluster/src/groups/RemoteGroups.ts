@@ -2,6 +2,7 @@
  * The groups that this node owns without being their primary. Each is active for as long as the primary's link lasts.
  */
 import { acceptPrimary, type RemoteEngines, type RemoteOwnerHost } from "@effectmq/journal/remote/RemoteEngines"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { NodeLinkAcceptor } from "@effectmq/network/nodes/NodeTransport"
@@ -16,7 +17,6 @@ import { wrapEngine } from "@effectmq/storage/wrapEngine"
 export interface RemoteGroupsHost extends ActivationHost, Pick<RemoteOwnerHost, "run"> {
   /** It has the role, has started, and is not stopping. */
   takesGroups(): boolean
-  isStarved(): boolean
   /** The owner opens a group's tables, so the request to give one up is made on its node. */
   readonly takeDiscardRequest: (name: string) => boolean
   fork(effect: Effect.Effect<void>): void
@@ -54,7 +54,7 @@ export class RemoteGroups {
   private readiness(groupId: number): Readiness {
     if (!this.host.takesGroups() || this.host.metadata.isStale()) return "unable"
     // The primary names a broker that answers so only as a last resort.
-    if (this.host.isStarved()) return "failed"
+    if (isOnProbation(this.host.metadata.image(), this.host.nodeId)) return "failed"
     return performance.now() - (this.failedAtMs.get(groupId) ?? Number.NEGATIVE_INFINITY) < restMs ? "failed" : "ready"
   }
 

@@ -2,14 +2,17 @@
  * Notices that this node has lost its quorum, and tells the protocols to send their clients away. Clients that know other addresses then move to
  * the majority. The node keeps its shard groups, so nothing has to be loaded again if it turns out that no other node has taken them over.
  *
+ * A node whose links lose large packets steps down too, once the leader no longer accepts its heartbeats.
+ *
  * Time is counted in ticks, so that a pause of the process does not count as time without a quorum.
  */
+import { machineOf } from "@effectmq/metadata/core/placement/Groups"
 import { isCutOff } from "@effectmq/metadata/views/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import { machineOf, mustStepDown, workingNodesOf } from "./core/mustStepDown.js"
+import { mustStepDown, workingNodesOf } from "./core/mustStepDown.js"
 import type { StepDown } from "../ShardGroupsPort.js"
 
 const tickMs = 500
@@ -30,7 +33,9 @@ export const watchQuorum = (
     const probing = new Set<number>()
     let ticks = 0
     let cutOffTicks = 0
+    let isolatedTicks = 0
     let isDown = false
+    const isIsolated = () => metadata.mayBeFenced() && metadata.health?.isCutOffFrom(workingNodesOf(metadata.image())) === true
 
     const probeOthers = (): void => {
       const image = metadata.image()
@@ -45,6 +50,7 @@ export const watchQuorum = (
     }
 
     const shouldBeDown = (): boolean => {
+      if (isolatedTicks >= patienceTicks) return mustStepDown(metadata.image(), nodeId, new Set())
       if (cutOffTicks < patienceTicks) return false
       const reached = [...reachedAtTick].flatMap(([other, tick]) => (ticks - tick < patienceTicks ? [other] : []))
       return mustStepDown(metadata.image(), nodeId, new Set(reached))
@@ -53,6 +59,7 @@ export const watchQuorum = (
     yield* repeatOnTicks(tickMs, () => {
       ticks++
       cutOffTicks = isCutOff(metadata) ? cutOffTicks + 1 : 0
+      isolatedTicks = isIsolated() ? isolatedTicks + 1 : 0
       if (cutOffTicks > 0 && cutOffTicks % probeTicks === 0) probeOthers()
       if (shouldBeDown() === isDown) return
       isDown = !isDown
@@ -64,7 +71,7 @@ export const watchQuorum = (
 
     return {
       // The readiness check follows the metadata directly, so clients must not have to wait for the next tick.
-      isActive: () => isDown && metadata.isStale(),
+      isActive: () => isDown && (metadata.isStale() || isIsolated()),
       onBegin: (listener) => {
         listeners.add(listener)
         return () => void listeners.delete(listener)

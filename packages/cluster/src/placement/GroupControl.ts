@@ -2,6 +2,7 @@
  * What operators see of shard groups and do with them, through any node. A command only sets targets: the primaries move the data.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import { groupsReducedWithout } from "@effectmq/metadata/core/deciders/decideGroups"
 import {
   changed,
@@ -32,7 +33,7 @@ export const stateOf = (image: Image, group: ShardGroup): GroupStatus["state"] =
   const { copies, inSync, isOpen, owner, primary, replicas, target } = group
   if (isOffline(image, group)) return "offline"
   if (!isOpen || !isAlive(image, owner) || !isAlive(image, primary)) return "recovering"
-  const goes = (from: number, to: number) => from !== to && isAlive(image, to)
+  const goes = (from: number, to: number) => from !== to && isAlive(image, to) && !isOnProbation(image, to)
   if (!isSameSet(replicas, target) || goes(primary, target[0] as number) || goes(owner, preferredOwnerOf(group))) return "moving"
   return inSync.filter((nodeId) => isAlive(image, nodeId)).length < copies ? "degraded" : "online"
 }

@@ -16,12 +16,12 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { groupRoom, plentyOfRoom, type ReplicaRoom } from "../core/groupRoom.js"
 import { congestedBytes, entryBytes, pendingBytesMax, smallEntryBytes } from "../limits.js"
 import { committedIndex, type Recovery, recoveryOf } from "../core/Quorum.js"
+import { WaitTimer } from "../core/WaitTimer.js"
 import { asStorageError } from "../storageCalls.js"
 import { Follower } from "./Follower.js"
 import type { Done, JournalWriter } from "./JournalShard.js"
 import { journalEngine } from "./journalEngine.js"
 import { ReadBarriers } from "./ReadBarriers.js"
-import { SyncRace } from "./SyncRace.js"
 import type { Replica } from "../replica/Replica.js"
 import type { ReplicaWriter } from "../replica/ReplicaOptions.js"
 
@@ -63,6 +63,8 @@ export interface CommitPause {
 const tickMs = 250
 /** Operations fail when nothing was committed for so many ticks. Ticks stop while the process is paused. */
 const stalledTicksMax = 60
+/** A large entry does not count as stalled for the time that a slow disk or link needs for it. */
+const slowBytesPerMs = 10_000
 /** After so many, writers are slowed down until the copy has caught up. */
 const lateCopiesMax = 3
 /** Operations with `canWait` get an entry of their own when the journal has been idle for so long. */
@@ -81,7 +83,8 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private voters: ReadonlyArray<ReadonlyArray<number>>
   private readonly followers = new Map<number, Follower>()
   private readonly readBarriers: ReadBarriers
-  private readonly race: SyncRace
+  /** Runs from the moment at which an entry is the oldest that waits, so a long queue that moves does not count as slow. */
+  private readonly commitTimer = new WaitTimer()
   private isAdmitted = false
   /** A majority of the voters follows this owner. That may be so without a commit, as when their disks are full. */
   private hasMajority = false
@@ -107,8 +110,6 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.replica = options.replica
     this.voters = [options.replicas]
     this.readBarriers = new ReadBarriers(options.nodeId, this.followers, () => this.voters)
-    const syncedByOther = (nodeId: number) => this.followers.get(nodeId)?.synced ?? -1
-    this.race = new SyncRace(this.replica.options.pace, () => committedIndex(this.voters, syncedByOther, 0))
     this.engines = this.replica.options.engines.map((engine) => journalEngine(engine, this.replica.shards, this))
     this.configure(this.voters, [])
     this.replica.admit(this).then(
@@ -155,6 +156,18 @@ export class Owner implements ReplicaWriter, JournalWriter {
   /** Whether every other replica has said that it is set to share one copy in the tier. */
   get othersShareTier(): boolean {
     return [...this.followers.values()].every(({ sharesTier }) => sharesTier)
+  }
+
+  /**
+   * `commitMs` is the time that a commit currently takes, and `stalledMs` the time without one, which excludes pauses of the process.
+   * Returns undefined if the group is idle, or does not try to commit.
+   */
+  get commitPace(): { readonly commitMs: number; readonly stalledMs: number } | undefined {
+    const commitMs = this.commitTimer.read(performance.now())
+    if (commitMs === undefined || !this.isOpen || this.failure !== undefined || this.pauses > 0) return undefined
+    const { applied, tail } = this.replica
+    const transferMs = tail.bytesBetween(applied, Math.min(applied + 1, tail.last)) / slowBytesPerMs
+    return { commitMs, stalledMs: Math.max(0, this.stalledTicks * tickMs - transferMs) }
   }
 
   progressOf(nodeId: number): ReplicaProgress {
@@ -262,10 +275,14 @@ export class Owner implements ReplicaWriter, JournalWriter {
     if (this.failure !== undefined || !this.isAdmitted) return
     if (this.recovery.is !== "open") return this.recover()
     const { pending, replica } = this
-    this.race.progressed(replica.synced)
     const committed = committedIndex(this.voters, this.syncedBy, this.epochStart)
     this.hasMajority = committed >= 0 || committedIndex(this.voters, this.syncedBy, 0) >= 0
     replica.commit(this.pauses > 0 ? Math.min(committed, replica.committed) : committed, this.floor)
+    if (pending[0] !== undefined && pending[0].index <= replica.applied) {
+      const nowMs = performance.now()
+      this.commitTimer.end(nowMs)
+      if ((pending.at(-1)?.index ?? 0) > replica.applied) this.commitTimer.begin(nowMs)
+    }
     while (pending[0] !== undefined && pending[0].index <= replica.applied) {
       this.stalledTicks = 0
       for (const done of (pending.shift() as Pending).callbacks) done(undefined)
@@ -367,8 +384,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.isEntryWanted = false
     this.sharingTimer = void clearTimeout(this.sharingTimer)
     const index = replica.tail.last + 1
-    this.pending.push({ index, callbacks })
-    this.race.sent(index)
+    if (this.pending.push({ index, callbacks }) === 1) this.commitTimer.begin(performance.now())
     replica.append(encodeEntry(index, this.epoch, operations), { isOwn: true })
     for (const follower of this.followers.values()) {
       follower.sendEntries()
@@ -384,7 +400,6 @@ export class Owner implements ReplicaWriter, JournalWriter {
       follower.sendCommit(this.announcedCommit, this.floor)
     }
     this.readBarriers.tick()
-    this.race.tick()
     this.reportHealth()
     // Recovery may have to copy much before there is a quorum, and no client waits for it.
     if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return

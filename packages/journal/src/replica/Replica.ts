@@ -89,6 +89,11 @@ export class Replica {
     return this.options.logEngine.fenced() ?? this.rounds.fault
   }
 
+  /** How long it currently takes to sync entries, or to apply them if that takes longer. */
+  get storeMs(): number {
+    return Math.max(this.rounds.roundMsOf(0) ?? 0, this.rounds.roundMsOf(1) ?? 0)
+  }
+
   get position(): Position {
     const { formerEnd, isWhole, lineage } = this.state
     const { applied, synced, tail } = this
@@ -424,9 +429,7 @@ export class Replica {
     const isFull = this.options.logEngine.space?.isExhausted() === true
     const largeAt = isFull ? waiting.findIndex(({ bytes }, at) => at > 0 && bytes.length > fullDiskEntryBytes) : -1
     const entries = largeAt < 0 ? waiting : waiting.slice(0, largeAt)
-    const startMs = performance.now()
     return this.store.write(entries).then(() => {
-      this.options.pace?.synced(performance.now() - startMs)
       this.synced += entries.length
     })
   }

@@ -3,7 +3,6 @@
  */
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
-import type { DiskPace } from "./DiskPace.js"
 import type { Run } from "../storageCalls.js"
 
 export interface ReplicaOptions {
@@ -17,8 +16,6 @@ export interface ReplicaOptions {
   readonly volatileEngines: ReadonlyArray<ShardEngineService>
   readonly run: Run
   readonly warn: (message: string) => void
-  /** Is told how long syncs take. */
-  readonly pace?: DiskPace | undefined
   /** Applied entries that stay in memory for replicas that lag; 64 MiB. */
   readonly tailBytesMax?: number | undefined
   readonly budget?: Budget | undefined

@@ -2,6 +2,7 @@
  * Background steps that run side by side, each one round at a time, and that can be paused together. A round that fails is tried again later.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { WaitTimer } from "../core/WaitTimer.js"
 import { asStorageError } from "../storageCalls.js"
 
 /** Starts a round; undefined if there is nothing to do. */
@@ -9,6 +10,7 @@ type Step = () => Promise<void> | undefined
 
 interface Lane {
   readonly step: Step
+  readonly timer: WaitTimer
   running?: Promise<void> | undefined
   retry?: ReturnType<typeof setTimeout> | undefined
   error?: StorageError | undefined
@@ -25,11 +27,16 @@ export class Rounds {
     private readonly ended: () => void,
     private readonly warn: (message: string) => void
   ) {
-    this.lanes = steps.map((step) => ({ step }))
+    this.lanes = steps.map((step) => ({ step, timer: new WaitTimer() }))
   }
 
   get fault(): StorageError | undefined {
     return this.lanes.find(({ error }) => error !== undefined)?.error
+  }
+
+  /** How long a round of the step with this index currently takes; undefined if it has had none lately. */
+  roundMsOf(index: number): number | undefined {
+    return this.lanes[index]?.timer.read(performance.now())
   }
 
   wake(): void {
@@ -40,6 +47,7 @@ export class Rounds {
         (cause) => this.end(lane, asStorageError(cause))
       )
       if (lane.running === undefined) lane.error = undefined
+      else lane.timer.begin(performance.now())
     }
   }
 
@@ -62,6 +70,7 @@ export class Rounds {
         this.wake()
       }, retryMs)
     }
+    lane.timer.end(performance.now())
     lane.error = error
     lane.running = undefined
     this.ended()

@@ -5,6 +5,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { isAbsencePlanned } from "../core/cluster/admission.js"
+import { fenceReasonOf } from "../core/cluster/probation.js"
 import type { ImageView } from "../views/ImageView.js"
 
 export const watchOwnFencing = (nodeId: number, view: ImageView): Effect.Effect<void, never, Scope.Scope> =>
@@ -15,7 +16,9 @@ export const watchOwnFencing = (nodeId: number, view: ImageView): Effect.Effect<
     const tellFenced = Effect.flatMap(Clock.currentTimeMillis, (nowMs) =>
       isAbsencePlanned(view.image(), nodeId, nowMs)
         ? Effect.logInfo("this node was fenced while it was stopped")
-        : Effect.logWarning("the cluster has fenced this node after missed heartbeats; other nodes take over its work")
+        : Effect.logWarning(
+            `the cluster has fenced this node, because ${fenceReasonOf(view.image(), nodeId)}; other nodes take over its work`
+          )
     )
     const tell = (fenced: boolean) => (fenced ? tellFenced : Effect.logInfo("this node is no longer fenced"))
     let told = false

@@ -5,6 +5,7 @@
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { isFinalized } from "../core/cluster/compatibility.js"
 import { emptyImage, type Image } from "../core/image/Image.js"
 import { Metadata } from "../Metadata.js"
 
@@ -23,6 +24,8 @@ export class KnownNodes {
     if (registered.length >= 3) return registered
     return [...registered, ...this.contacts.filter(({ nodeId }) => this.addressOf(nodeId) === undefined)]
   }
+
+  readonly mayEcho = (): boolean => this.image().cluster !== undefined && isFinalized(this.image())
 
   readonly layer: Layer.Layer<never, never, Metadata> = Layer.effectDiscard(
     Effect.map(Metadata, (metadata) => {

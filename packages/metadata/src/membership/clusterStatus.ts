@@ -5,6 +5,7 @@ import type { ClusterNode, ClusterStatus, NodePart, NodeReport } from "@effectmq
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
+import { probationOf } from "../core/cluster/probation.js"
 import type { MetadataService } from "../Metadata.js"
 
 export interface ClusterStatusParts {
@@ -47,12 +48,14 @@ export const clusterStatus = (parts: ClusterStatusParts): Effect.Effect<ClusterS
         const report = asked ? reportOf({ nodeId, address: address ?? "" }) : Effect.succeed(undefined)
         return Effect.map(report, (report): ClusterNode => {
           const known = image.nodesById.get(String(nodeId))
+          const probation = probationOf(image, nodeId)
           return {
             nodeId,
             name: known?.name ?? "",
             version: known?.version ?? "",
             part: partOf(members, nodeId),
             fenced: known?.fencedAtMs !== undefined,
+            ...(probation === undefined ? {} : { probation }),
             ...(address === undefined ? {} : { address }),
             ...(report === undefined ? {} : { report })
           }

@@ -22,6 +22,7 @@ import type { MetadataMachine } from "../replication/MetadataMachine.js"
 import { follow } from "../replication/FollowSource.js"
 import { makeImageHash } from "../replication/imageHash.js"
 import { leaderLost, notLeader, refusedBy } from "../replication/Outcomes.js"
+import type { FailureDetector } from "../liveness/FailureDetector.js"
 import type { NodeLiveness } from "../liveness/NodeLiveness.js"
 import { settledMembership } from "../membership/MembershipWatch.js"
 import { isOutside, type MembershipState } from "../membership/MembershipState.js"
@@ -34,6 +35,7 @@ export interface MemberPeerParts {
   readonly raft: RaftNodeService
   readonly machine: MetadataMachine
   readonly nodeLiveness: NodeLiveness
+  readonly detector: FailureDetector
   readonly peers: ClusterPeersService
   readonly time?: Pick<TimeKeeper, "exchange">
   readonly report: Effect.Effect<NodeReport>
@@ -159,7 +161,8 @@ export const report = (
   })
 }
 
-export const make = ({ raft, machine, nodeLiveness, peers, time, report, status }: MemberPeerParts): MetadataPeer<never> => {
+export const make = (parts: MemberPeerParts): MetadataPeer<never> => {
+  const { raft, machine, nodeLiveness, detector, peers, time, report, status } = parts
   const { replica, view } = machine
 
   /** All of a call are answered together: none costs a fiber of its own. */
@@ -240,7 +243,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
         request
       ),
 
-    heartbeat: ({ nodeId, storeId, index, clockMs }) =>
+    heartbeat: ({ nodeId, storeId, index, clockMs, health }) =>
       Effect.map(uptimeMs, (now) => {
         const status = raft.status()
         const known = view.image().nodesById.get(String(nodeId))
@@ -249,6 +252,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
         if (machine.leadsInTerm > 0 && registered && upgradeNeededToJoin(view.image(), known) === undefined) {
           nodeLiveness.heard(nodeId, now)
           if (clockMs !== undefined) nodeLiveness.clockSays(nodeId, clockMs, now)
+          if (health !== undefined) detector.reported(nodeId, health, now)
         }
         const hash = replica.recent.hashAt(index)
         return {
@@ -257,6 +261,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
           registered,
           fenced: known?.fencedAtMs !== undefined,
           ...(hash === undefined ? {} : { hash: hashToHex(hash) }),
+          ...(detector.measurement === undefined ? {} : { measure: detector.measurement }),
           ...(time === undefined ? {} : { time: time.exchange(nodeId, clockMs) })
         }
       }),

@@ -74,6 +74,10 @@ export interface NodeTransportService {
   connect(target: NodeTarget, channel: string, acceptor: NodeLinkAcceptor): Effect.Effect<NodeLink, NodeUnreachable>
   /** Present on a `DetourTransport`. */
   detours?(): ReadonlyArray<NodeDetour>
+  /** The nodes from which an open link has received nothing for longer than its signs of life allow. Present on a `DetourTransport`. */
+  silentNodes?(): ReadonlyArray<number>
+  /** Whether a large frame reaches the node and comes back in time. A failure starts the search for a detour. Present on a `DetourTransport`. */
+  probe?(target: NodeTarget, waitMs: number): Effect.Effect<boolean>
 }
 
 export class NodeTransport extends Context.Service<NodeTransport, NodeTransportService>()(

@@ -18,8 +18,11 @@ const momentMsMax = 4_000
 const reassignMs = 6_000
 /** The run waits a minute for the last faults to end, so the next fault waits until a long one has only this much left. */
 const remainingMsMax = 40_000
-/** With one link cut and no other fault, every client is served again within this time, which includes its own time-outs. */
-const cutLinkServiceMs = 30_000
+/** With one of these faults and no other, every client is served again within this time, which includes its own time-outs. */
+const serviceMs = 30_000
+const judgedKinds: ReadonlyArray<FaultKind> = ["cutLink", "loseLargeFrames", "flap"]
+/** A flapping node is cut off for longer than a fence takes, and returns for long enough to get its groups back. */
+const flapMs = { down: 3_000, up: 4_000 }
 
 const both = (one: ClusterNode, other: ClusterNode) => [[one, other] as const, [other, one] as const]
 
@@ -76,7 +79,7 @@ export class Nemesis {
       void this.during(kind, one, () => this.trouble(kind, one, other, () => world.sleep(durationMs)))
     }
     this.faultsChanged()
-    if (kind === "cutLink" && durationMs > cutLinkServiceMs) await this.expectService()
+    if (judgedKinds.includes(kind) && durationMs > serviceMs) await this.expectService(kind, victim)
     else if (durationMs > remainingMsMax) await world.sleep(durationMs - remainingMsMax)
   }
 
@@ -103,16 +106,17 @@ export class Nemesis {
   }
 
   /** A majority is still connected, so clients must be served. The topic `audit` is exempt, because it may have only one or two replicas. */
-  private async expectService(): Promise<void> {
+  private async expectService(kind: FaultKind, victim: ClusterNode): Promise<void> {
     const { run } = this
-    const isOnlyFault = this.troubled.size === 1 && [...this.troubled.values()].includes("cutLink")
-    await run.world.sleep(cutLinkServiceMs / 3)
+    const isOnlyFault = this.troubled.size === 1 && [...this.troubled.values()].includes(kind)
+    const hasMajority = kind === "cutLink" || !victim.roles.includes("meta") || run.founders.length >= 3
+    await run.world.sleep(serviceMs / 3)
     const before = new Map(run.clients.map((client) => [client, client.successes]))
-    await run.world.sleep((2 * cutLinkServiceMs) / 3)
+    await run.world.sleep((2 * serviceMs) / 3)
     const stalled = [...before].filter(([{ name, successes }, count]) => successes === count && !name.includes("audit"))
-    if (!isOnlyFault) return
-    run.count("cut links judged")
-    if (stalled.length > 0) run.violation(`one cut link stalls ${stalled.map(([{ name }]) => name).join(", ")}`)
+    if (!isOnlyFault || !hasMajority) return
+    run.count(kind === "cutLink" ? "cut links judged" : "sick networks judged")
+    if (stalled.length > 0) run.violation(`one fault of the kind ${kind} stalls ${stalled.map(([{ name }]) => name).join(", ")}`)
   }
 
   private async trouble(kind: FaultKind, node: ClusterNode, other: ClusterNode, lasts: () => Promise<void>): Promise<void> {
@@ -122,6 +126,7 @@ export class Nemesis {
       await lasts()
       node.start()
     }
+    const ways = run.nodes.flatMap((one) => (one === node ? [] : both(node, one)))
     switch (kind) {
       case "kill":
         return down(() => node.kill("kept"))
@@ -137,10 +142,32 @@ export class Nemesis {
         await lasts()
         return node.process.resume()
       case "isolate":
-        return this.cut(
-          run.nodes.flatMap((one) => (one === node ? [] : both(node, one))),
-          () => expectStepDown(run, node, lasts())
-        )
+        return this.cut(ways, () => expectStepDown(run, node, lasts()))
+      case "loseLargeFrames": {
+        // The smaller limit also stops most changes of the metadata.
+        const bytesMax = run.random.pick([700, 1450])
+        for (const [from, to] of ways) run.network.limitPackets(from.process, to.process, bytesMax)
+        await lasts()
+        for (const [from, to] of ways) run.network.limitPackets(from.process, to.process, Number.POSITIVE_INFINITY)
+        return
+      }
+      case "flap": {
+        const ended = lasts().then(() => true)
+        const endsWithin = (ms: number) => Promise.race([ended, run.world.sleep(ms).then(() => false)])
+        do await this.cut(ways, async () => void (await endsWithin(flapMs.down)))
+        while (!(await endsWithin(flapMs.up)))
+        return
+      }
+      case "lateFrames": {
+        const releases = ways.map(([from, to]) => run.network.hold(from.process, to.process))
+        await lasts()
+        // The links return one by one, so old frames can overtake the news of the fence.
+        while (releases.length > 0) {
+          releases.splice(run.random.int(0, releases.length - 1), 1)[0]?.()
+          await run.world.sleep(run.random.pick([0, 50, 200]))
+        }
+        return
+      }
       case "loseQuorum":
         return this.trouble(run.random.pick<FaultKind>(["kill", "pause", "isolate"]), node, other, lasts)
       case "cutLink":

@@ -39,6 +39,10 @@ const ignored = (): void => undefined
 interface Link {
   quality: LinkQuality
   cut: boolean
+  /** A larger packet is lost. */
+  bytesMax: number
+  /** Defined while the link holds back what it carries. */
+  held: Array<() => void> | undefined
   /** When the line is free again. */
   freeAtMs: number
   /** When the last one arrives, where they come in order. */
@@ -82,7 +86,23 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Mends all cuts; qualities stay. */
+  /** One way: a packet above this size is lost, as in a tunnel with a wrong MTU. */
+  limitPackets(from: VirtualProcess, to: VirtualProcess, bytesMax: number): void {
+    this.link(from, to).bytesMax = bytesMax
+  }
+
+  /** One way: nothing arrives until the returned function is called, and then everything does. */
+  hold(from: VirtualProcess, to: VirtualProcess): () => void {
+    const link = this.link(from, to)
+    link.held ??= []
+    return () => {
+      const { held = [] } = link
+      link.held = undefined
+      for (const carry of held) carry()
+    }
+  }
+
+  /** Mends all cuts; qualities and limits stay. */
   heal(): void {
     for (const link of this.links.values()) link.cut = false
   }
@@ -102,7 +122,7 @@ export class SimulatedNetwork {
     const link = this.link(from, to)
     const { quality } = link
     counts.sent++
-    if (link.cut || (quality.lossChance > 0 && random.chance(quality.lossChance))) {
+    if (link.cut || bytes > link.bytesMax || (quality.lossChance > 0 && random.chance(quality.lossChance))) {
       counts.lost++
       return lost()
     }
@@ -114,6 +134,7 @@ export class SimulatedNetwork {
   }
 
   private carry(link: Link, to: VirtualProcess, bytes: number, arrive: () => void, lost: () => void): void {
+    if (link.held !== undefined) return void link.held.push(() => this.carry(link, to, bytes, arrive, lost))
     const { random, world } = this
     const { quality } = link
     const { nowMs } = world
@@ -140,7 +161,7 @@ export class SimulatedNetwork {
     const key = from.index * processesMax + to.index
     let link = this.links.get(key)
     if (link === undefined) {
-      link = { quality: this.quality, cut: false, freeAtMs: 0, lastAtMs: 0 }
+      link = { quality: this.quality, cut: false, bytesMax: Number.POSITIVE_INFINITY, held: undefined, freeAtMs: 0, lastAtMs: 0 }
       this.links.set(key, link)
     }
     return link

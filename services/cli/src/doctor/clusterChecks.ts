@@ -3,13 +3,14 @@
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import type { NodeFailure } from "@effectmq/schemas/metadata/NodeAdmission"
 import { changeText, levelText, noteText } from "../output/compatibilityText.js"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
 const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Finding> => {
   const checked = new Set([...nodes, ...processes].map(({ nodeId }) => nodeId))
   return cluster.nodes
-    .filter(({ nodeId }) => !checked.has(nodeId))
+    .filter(({ nodeId, probation }) => !checked.has(nodeId) && probation?.cause !== "links")
     .map(({ nodeId, report, version }) =>
       report === undefined
         ? error(
@@ -27,6 +28,20 @@ const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Fin
     )
 }
 
+const adviceByCause: Readonly<Record<NodeFailure["cause"], string>> = {
+  silence: "Check the node's network and its processor time.",
+  commits: "Check the node's disk, its processor time and the latency of its links.",
+  links: "Check the MTU and the packet loss on these links, for example with ping -M do -s 1472."
+}
+
+const failingNodes = ({ cluster }: Facts): ReadonlyArray<Finding> =>
+  cluster.nodes.flatMap(({ fenced, nodeId, probation }) => {
+    if (probation === undefined) return []
+    const problem = `The node ${fenced ? "is fenced" : "gets no shard groups for now"}, because ${probation.reason}.`
+    const advice = `${adviceByCause[probation.cause]} It gets its shard groups back by itself once it has worked for a while.`
+    return [(fenced ? error : warning)("node-failing", nodeId, problem, advice)]
+  })
+
 export const health: Check = {
   passed: ({ nodes }) =>
     `${nodes.length === 1 ? "The node responds" : `All ${nodes.length} nodes respond`} and no alarm about health is active.`,
@@ -41,7 +56,7 @@ export const health: Check = {
         ],
   findings: (facts) => {
     const { cluster, nodes, processes } = facts
-    const found = [...uncheckedNodes(facts)]
+    const found = [...failingNodes(facts), ...uncheckedNodes(facts)]
     if (cluster.stale) {
       const advice = "Start a majority of the voters. If they are lost, see effectmq cluster recover --help."
       found.push(error("no-quorum", undefined, "The cluster has no quorum, so this report may be incomplete.", advice))
@@ -63,20 +78,38 @@ const groupsNamedMax = 10
 const groupList = (groups: ReadonlyArray<GroupStatus>): string =>
   namesText({ count: groups.length, names: groups.slice(0, groupsNamedMax).map(({ groupId }) => String(groupId)) })
 
+/** Only a node that does not respond may need a start. */
+const replicaAdvice = ({ cluster }: Facts, groups: ReadonlyArray<GroupStatus>): string => {
+  const lagging = cluster.nodes.filter(({ nodeId }) =>
+    groups.some(({ inSync, replicas }) => replicas.includes(nodeId) && !inSync.includes(nodeId))
+  )
+  const down = lagging.filter(({ probation, report }) => report === undefined && probation?.cause !== "links")
+  const running = lagging.filter((node) => !down.includes(node))
+  const idsOf = (nodes: typeof lagging) => nodes.map(({ nodeId }) => nodeId).join(", ")
+  return [
+    ...(down.length > 0 ? [`Start these nodes or fix their network: ${idsOf(down)}.`] : []),
+    ...(running.length > 0
+      ? [`These nodes run but are behind: ${idsOf(running)}. If that lasts, check their links and disks.`]
+      : []),
+    ...(groups.some(({ copies, target }) => target.length < copies) ? ["Add a node for the missing replicas."] : []),
+    "effectmq cluster status shows the state of each replica."
+  ].join(" ")
+}
+
 const groupProblems = [
   {
     report: error,
     code: "groups-offline",
     applies: ({ state }: GroupStatus) => state === "offline" || state === "recovering",
     problem: "These shard groups are not serving clients",
-    advice: "Start the nodes that hold their replicas. effectmq cluster status lists them."
+    advice: undefined
   },
   {
     report: error,
     code: "groups-degraded",
     applies: ({ state }: GroupStatus) => state === "degraded",
     problem: "These shard groups have too few replicas in sync",
-    advice: "Start the nodes that are down, or add a node. effectmq cluster status shows the progress of the copies."
+    advice: undefined
   },
   {
     report: warning,
@@ -96,14 +129,17 @@ const groupProblems = [
 
 export const replicas: Check = {
   passed: () => "All shard groups are replicated and in sync.",
-  findings: ({ cluster, processes }) => {
+  findings: (facts) => {
+    const { cluster, processes } = facts
     if (cluster.nodes.length - processes.length <= 1) {
       const problem = "This is a single node. It is unavailable during a restart, and its disk has the only copy of the data."
       return [warning("single-node", undefined, problem, "Run a cluster of three nodes, or rely on regular backups.")]
     }
     const found = groupProblems.flatMap(({ advice, applies, code, problem, report }) => {
       const groups = cluster.groups?.filter(applies) ?? []
-      return groups.length === 0 ? [] : [report(code, undefined, `${problem}: ${groupList(groups)}.`, advice)]
+      return groups.length === 0
+        ? []
+        : [report(code, undefined, `${problem}: ${groupList(groups)}.`, advice ?? replicaAdvice(facts, groups))]
     })
     const voters = cluster.nodes.filter(({ part }) => part === "voter").length
     if (voters < 3) {

@@ -36,7 +36,7 @@ const checks: Readonly<Record<CheckName, Check>> = {
 }
 
 /** The checks find these conditions themselves, and without the delay of an alarm. */
-const redundantAlarms = new Set(["nodes-silent", "metadata-no-leader", "replicas-missing"])
+const redundantAlarms = new Set(["nodes-silent", "nodes-failing", "metadata-no-leader", "replicas-missing"])
 
 const checkOfAlarm = (alarm: string): CheckName =>
   /near-limit$|^memory-/.test(alarm) ? "limits" : /^(storage|object-store)-/.test(alarm) ? "disks" : "health"

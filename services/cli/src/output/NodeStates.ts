@@ -13,11 +13,12 @@ const words: { readonly [Standing in NodeStanding]: string } = {
 }
 
 /** What it says of itself comes before what the others think of it. */
-export const stateOf = ({ fenced, report }: ClusterNode): string => {
+export const stateOf = ({ fenced, probation, report }: ClusterNode): string => {
   const standing = report?.standing ?? "alive"
   if (standing !== "alive") return words[standing]
   if (fenced) return "fenced"
-  return report === undefined ? "no answer" : words.alive
+  if (report === undefined) return "no answer"
+  return probation === undefined ? words.alive : "probation"
 }
 
 /** Named in full; the rest is counted. */
@@ -36,12 +37,13 @@ const waitedFor = ({ fenced, holds }: ClusterNode): ReadonlyArray<string> => {
 }
 
 const remarkOf = (node: ClusterNode): string | undefined => {
-  const { fenced, report } = node
+  const { fenced, probation, report } = node
   if (report?.fault !== undefined) return report.fault
   if (report?.standing === "joining") return "it has no cluster log yet"
   const silent = report === undefined ? ["it does not answer"] : []
-  const unheard = fenced ? ["it has missed its heartbeats"] : []
-  const remarks = [...unheard, ...silent, ...waitedFor(node)]
+  const unheard = fenced && (probation?.cause ?? "silence") === "silence" ? ["it has missed its heartbeats"] : []
+  const failing = probation === undefined ? [] : [`it gets no shard groups for now, because ${probation.reason}`]
+  const remarks = [...unheard, ...failing, ...silent, ...waitedFor(node)]
   return remarks.length === 0 ? undefined : remarks.join(", and ")
 }
 

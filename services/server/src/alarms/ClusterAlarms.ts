@@ -5,6 +5,7 @@
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { isAbsencePlanned, plannedAbsenceMsMax } from "@effectmq/metadata/core/cluster/admission"
+import { probationOf } from "@effectmq/metadata/core/cluster/probation"
 import { groupsOf, isAlive, storageNodesOf } from "@effectmq/metadata/core/placement/Groups"
 import { type AlarmRule, Alarms } from "@effectmq/metrics/Alarms"
 import { holdingsOf, holdingsText } from "@effectmq/metadata/core/placement/Holdings"
@@ -51,13 +52,28 @@ export const clusterAlarmRules = (
     {
       name: "nodes-silent",
       check: () => {
-        const silent = [...metadata.image().nodesById.values()].filter(
-          ({ fencedAtMs, nodeId }) => fencedAtMs !== undefined && !isExpectedBack(nodeId)
+        const image = metadata.image()
+        const silent = [...image.nodesById.values()].filter(
+          ({ fencedAtMs, nodeId }) =>
+            fencedAtMs !== undefined && !isExpectedBack(nodeId) && (probationOf(image, nodeId)?.cause ?? "silence") === "silence"
         )
         if (silent.length === 0) return undefined
         const names = silent.slice(0, nodesNamedMax).map(({ nodeId, name }) => `${nodeId} (${name})`)
         const more = silent.length > names.length ? ` and ${silent.length - names.length} more` : ""
         return `missed heartbeats: node ${names.join(", ")}${more}`
+      }
+    },
+    {
+      name: "nodes-failing",
+      check: () => {
+        const image = metadata.image()
+        const failing = [...image.nodesById.values()].flatMap(({ name, nodeId }) => {
+          const failure = probationOf(image, nodeId)
+          return failure === undefined || isExpectedBack(nodeId)
+            ? []
+            : [`node ${nodeId} (${name}) is on probation, because ${failure.reason}`]
+        })
+        return failing.length === 0 ? undefined : failing.slice(0, nodesNamedMax).join("; ")
       }
     },
     {

@@ -3,6 +3,7 @@
  */
 import { DiskReserve } from "@effectmq/storage/disk/DiskReserve"
 import { join } from "node:path"
+import { FenceGuard } from "@effectmq/cluster/links/FenceGuard"
 import { RollbackGuard } from "@effectmq/cluster/rollback/RollbackGuard"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { awaitMajority } from "@effectmq/metadata/recovery/awaitMajority"
@@ -141,9 +142,10 @@ const rollbackGuard = (settings: Settings, waits: Waits, storeId?: string): Roll
     waitsFor: (what) => waits.set("rollback", what)
   })
 
-const transport = (settings: Settings, belonging: Belonging, known: KnownNodes, guard: RollbackGuard) =>
+const transport = (settings: Settings, belonging: Belonging, known: KnownNodes, guard: RollbackGuard, fences: FenceGuard) =>
   Machine.adapter(({ isSimulated }) => (isSimulated === true ? Relay.layerSimulated : Relay.layer)).pipe(
-    Layer.provideMerge(Layer.provide(guard.layerTransport, Machine.disk)),
+    Layer.provideMerge(fences.layerTransport),
+    Layer.provide(Layer.provide(guard.layerTransport, Machine.disk)),
     Layer.provide(DetourTransport.layer(known)),
     Layer.provide(KnownAddresses.layer(membersOf(settings["cluster.nodes"]))),
     Layer.provide(nodeSockets(settings, belonging))
@@ -183,7 +185,7 @@ const giveUpStore = (settings: Settings, damage: RaftStoreError) =>
     const known = new KnownNodes(membersOf(settings["cluster.nodes"]))
     const links = Layer.provide(
       RpcClusterPeers.layer,
-      transport(settings, new Belonging(), known, rollbackGuard(settings, waits))
+      transport(settings, new Belonging(), known, rollbackGuard(settings, waits), new FenceGuard(settings["node.id"]))
     )
     const asking = awaitMajority(settings["node.id"], otherNodesOf(settings), (what) => waits.set("introduction", what))
     if (!(yield* Effect.provide(Effect.interruptible(asking), Layer.merge(links, waitsTold(waits)), { local: true })))
@@ -239,11 +241,13 @@ const memberParts = (
   const belonging = new Belonging()
   const known = new KnownNodes(contacts)
   const guard = rollbackGuard(settings, waits, storeId)
+  const fences = new FenceGuard(settings["node.id"])
   return Layer.mergeAll(
     MetadataMember.ready,
     belonging.layerCluster,
     known.layer,
     guard.layerMetadata,
+    fences.layerMetadata,
     shareTicketSeed(settings)
   ).pipe(
     Layer.provideMerge(
@@ -262,7 +266,7 @@ const memberParts = (
     Layer.provideMerge(links),
     Layer.provide(waitsTold(waits)),
     Layer.provide(LocalPeer.layer({ nodeId: settings["node.id"] })),
-    Layer.provideMerge(afterTurn(transport(settings, belonging, known, guard))),
+    Layer.provideMerge(afterTurn(transport(settings, belonging, known, guard, fences))),
     // Before anybody is heard.
     Layer.provide(belonging.layerFirst(initialMembers))
   )
@@ -274,11 +278,13 @@ const observer = (settings: Settings) => {
   const belonging = new Belonging()
   const known = new KnownNodes(membersOf(settings["cluster.nodes"]))
   const guard = rollbackGuard(settings, waits)
+  const fences = new FenceGuard(settings["node.id"])
   return Layer.mergeAll(
     MetadataMember.ready,
     belonging.layerCluster,
     known.layer,
     guard.layerMetadata,
+    fences.layerMetadata,
     shareTicketSeed(settings)
   ).pipe(
     Layer.provideMerge(
@@ -292,7 +298,7 @@ const observer = (settings: Settings) => {
     Layer.provide(waitsTold(waits)),
     Layer.provideMerge(Layer.mergeAll(RpcClusterPeers.layer, MetadataRpcServer.layer, told)),
     Layer.provide(LocalPeer.layerObserver({ nodeId: settings["node.id"] })),
-    Layer.provideMerge(transport(settings, belonging, known, guard))
+    Layer.provideMerge(transport(settings, belonging, known, guard, fences))
   )
 }
 

@@ -1,6 +1,7 @@
 /**
  * Why a node that is sound itself cannot serve clients, because of the state of its cluster.
  */
+import { fenceReasonOf } from "@effectmq/metadata/core/cluster/probation"
 import { groupsOf, isOffline } from "@effectmq/metadata/core/placement/Groups"
 import { type MetadataService, msWithoutQuorum } from "@effectmq/metadata/Metadata"
 
@@ -14,7 +15,7 @@ export const clusterProblemOf = (
   if (staleMs !== undefined) return `no majority of the cluster's nodes has been reachable for ${Math.floor(staleMs / 1000)} s`
   const image = metadata.image()
   const own = image.nodesById.get(String(nodeId))
-  if (own?.fencedAtMs !== undefined) return "the cluster has fenced this node, because the leader gets no heartbeats from it"
+  if (own?.fencedAtMs !== undefined) return `the cluster has fenced this node, because ${fenceReasonOf(image, nodeId)}`
   const isUnserved = own?.roles.includes("broker") === true && groupsOf(image).every((group) => isOffline(image, group))
   return isUnserved ? "no shard group has a majority of its replicas online" : undefined
 }

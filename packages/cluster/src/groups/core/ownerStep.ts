@@ -18,10 +18,13 @@ const lagBytesMax = 32 * 1024 * 1024
 export const isDirect = ({ copies, replicas, target }: ShardGroup): boolean =>
   copies === 1 && replicas.length === 1 && isSameSet(replicas, target)
 
-/** `mustLeave`: the node stops, or its disk takes no writes or is slow. `isOverdue`: a new group has waited too long for all its replicas. */
+/**
+ * `mustLeave`: the node stops, its disk takes no writes, or it is on probation.
+ * `isOverdue`: a new group has waited too long for all its replicas.
+ */
 export const ownerStep = (
   group: ShardGroup,
-  progressOf: (nodeId: number) => ReplicaProgress,
+  progressOf: (nodeId: number) => ReplicaProgress & { readonly isOnProbation?: boolean },
   mustLeave: boolean,
   isOverdue = false
 ): OwnerStep | undefined => {
@@ -30,10 +33,13 @@ export const ownerStep = (
     const { isInSync, lagBytes = 0 } = progressOf(nodeId)
     return isInSync && lagBytes < lagBytesMax
   }
-  const canTake = (nodeId: number) => nodeId !== primary && isClose(nodeId) && progressOf(nodeId).canOwn
+  const isOnProbation = (nodeId: number) => progressOf(nodeId).isOnProbation === true
+  const canTake = (nodeId: number) => nodeId !== primary && isClose(nodeId) && progressOf(nodeId).canOwn && !isOnProbation(nodeId)
   const hasRoom = (nodeId: number) => !progressOf(nodeId).isDiskFull
   if (mustLeave) {
-    const able = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && canTake(nodeId))
+    const others = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && nodeId !== primary)
+    // A replica on probation counts for the majority that remains, and is the last choice.
+    const able = [...others.filter(canTake), ...others.filter((nodeId) => isOnProbation(nodeId) && isClose(nodeId))]
     const to = able.find(hasRoom) ?? (able[0] as number)
     return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to, replicas }
   }

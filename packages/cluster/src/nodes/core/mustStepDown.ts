@@ -4,14 +4,10 @@
  * The loss of the leader is not sufficient. If only the metadata voters are down, the shard groups go on serving, and the clients would find
  * no better node. So the node steps down only if other nodes may have gone on without it.
  */
-import { generalGroupsOf, quorumOf } from "@effectmq/metadata/core/placement/Groups"
+import { generalGroupsOf, machineOf, quorumOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 
 type Tables = Pick<Image, "nodesById" | "groupsById" | "locationsByNode">
-
-/** The first process of the node that this process belongs to. */
-export const machineOf = ({ locationsByNode }: Tables, nodeId: number): number =>
-  locationsByNode.get(String(nodeId))?.processOf ?? nodeId
 
 /** The nodes that serve clients or store data, each by its first process. */
 export const workingNodesOf = (image: Tables): ReadonlyArray<number> =>

@@ -12,6 +12,7 @@ import {
   storageNodesOf,
   usualCopiesOf
 } from "@effectmq/metadata/core/placement/Groups"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import { servesKafka } from "@effectmq/metadata/core/placement/Placement"
 import { availableNodesOf } from "@effectmq/metadata/core/placement/TopicReplicas"
@@ -141,6 +142,7 @@ export class Layout {
       canServe(this.image, nodeId)
     )
     return byCost(candidates, (nodeId) => [
+      nodeId !== primary && isOnProbation(this.image, nodeId),
       nodeId !== group.broker,
       this.isDraining(nodeId),
       nodeId !== primary,

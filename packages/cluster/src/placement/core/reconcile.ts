@@ -11,12 +11,13 @@ import {
   preferredOwnerOf,
   storageNodesOf
 } from "@effectmq/metadata/core/placement/Groups"
+import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { cheapest, Layout, withPreferred } from "./Layout.js"
 
 const leastPreferred = (layout: Layout): number | undefined =>
-  cheapest(layout.available, (nodeId) => [layout.preferredOn(nodeId).length])
+  cheapest(layout.available, (nodeId) => [isOnProbation(layout.image, nodeId), layout.preferredOn(nodeId).length])
 
 const addGroups = (layout: Layout): void => {
   const { available, brokers, image } = layout
@@ -48,6 +49,7 @@ const failOver = (layout: Layout, group: ShardGroup): void => {
   }
   const primary = cheapest(alive, (nodeId) => [
     !group.inSync.includes(nodeId),
+    isOnProbation(layout.image, nodeId),
     layout.lacksKafka(nodeId),
     layout.isDraining(nodeId),
     layout.groups.filter((other) => other.primary === nodeId).length
@@ -83,7 +85,7 @@ const retarget = (layout: Layout, group: ShardGroup, givenUp: ReadonlySet<number
   const preferred = cheapest(target, (nodeId) => [
     layout.isDraining(nodeId),
     nodeId !== group.target[0],
-    !isAlive(image, nodeId),
+    !isAlive(image, nodeId) || isOnProbation(image, nodeId),
     layout.lacksKafka(nodeId),
     layout.preferredOn(nodeId).length
   ]) as number

@@ -56,6 +56,10 @@ export const groupOf = (image: GroupTables, groupId: number | undefined): ShardG
 /** Whether the group can fail over to another node. */
 export const isReplicated = (image: GroupTables, groupId: number): boolean => (groupOf(image, groupId)?.replicas.length ?? 0) > 1
 
+/** The first process of the node that this process belongs to. */
+export const machineOf = ({ locationsByNode }: Pick<Image, "locationsByNode">, nodeId: number): number =>
+  locationsByNode.get(String(nodeId))?.processOf ?? nodeId
+
 /** The node and its further processes, which share its data directory. */
 export const withProcesses = ({ locationsByNode }: Pick<Image, "locationsByNode">, nodeId: number): ReadonlyArray<number> => [
   nodeId,
@@ -101,15 +105,19 @@ export const isOffline = (image: GroupTables, { replicas }: ShardGroup): boolean
   replicas.filter((nodeId) => isAlive(image, nodeId)).length < quorumOf(replicas)
 
 /**
- * Whether the group may have gone offline within the delta. A node that catches up can learn in one step that replicas were fenced and are back,
- * and then neither image shows it. A snapshot does not say what happened before it, so every replica with a new record counts as fenced.
+ * A node that catches up can learn in one step that a node was fenced and is back, and then neither image shows it. A snapshot does not say
+ * what happened before it, so every node with a new record counts as fenced.
  */
-export const mayHaveGoneOffline = ({ before, events, nodes }: Delta, groupId: number): boolean => {
+export const mayHaveBeenFenced = ({ events, nodes }: Delta, nodeId: number): boolean =>
+  events?.some((event) => event._tag === "NodeFenced" && event.nodeId === nodeId) ?? nodes.changed.has(String(nodeId))
+
+/** Whether the group may have gone offline within the delta. */
+export const mayHaveGoneOffline = (delta: Delta, groupId: number): boolean => {
+  const { before } = delta
   const group = groupOf(before, groupId)
   if (group === undefined || isOffline(before, group)) return false
-  const wasFenced = (nodeId: number) =>
-    events?.some((event) => event._tag === "NodeFenced" && event.nodeId === nodeId) ?? nodes.changed.has(String(nodeId))
-  return group.replicas.filter((nodeId) => isAlive(before, nodeId) && !wasFenced(nodeId)).length < quorumOf(group.replicas)
+  const stayed = group.replicas.filter((nodeId) => isAlive(before, nodeId) && !mayHaveBeenFenced(delta, nodeId))
+  return stayed.length < quorumOf(group.replicas)
 }
 
 /** Jobs that the cluster runs once belong to its first group that is online, and move with it. */

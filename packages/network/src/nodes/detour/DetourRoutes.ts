@@ -8,21 +8,24 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
+import { echoChannel } from "@effectmq/schemas/rpc/Echo"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { NodeDetour, NodeLinkAcceptor, NodeTarget, NodeTransportService } from "../NodeTransport.js"
 import { type DetourLinks, ignoring } from "./DetourLinks.js"
+import { echo } from "./echo.js"
 import type { RunFork } from "../DialedLink.js"
 
 export interface DetourRoutesParts {
   readonly direct: Pick<NodeTransportService, "connect" | "nodeId">
   readonly links: DetourLinks
   readonly candidates: () => ReadonlyArray<NodeTarget>
+  readonly mayEcho: () => boolean
   /** The unit of all times here. */
   readonly tickMs: number
   readonly run: RunFork
-  readonly onFound: () => void
+  readonly onFound: (nodeId: number) => void
 }
 
 const candidatesAtOnce = 3
@@ -30,7 +33,7 @@ const searchAgainTicks = 2
 const probeTicks = 4
 const probesToRecover = 5
 
-const probe: NodeLinkAcceptor = (link) => {
+const closeAtOnce: NodeLinkAcceptor = (link) => {
   link.close("the probe is answered")
   return ignoring
 }
@@ -79,6 +82,16 @@ export class DetourRoutes {
     fiber?.interruptUnsafe()
   }
 
+  /** Succeeds if the path through `via`, or else the direct one, carries a large frame. Where that cannot be asked, a handshake must do. */
+  probe(target: NodeTarget, via?: NodeTarget): Effect.Effect<unknown, unknown> {
+    const { direct, links, mayEcho } = this.parts
+    const connect = (channel: string, acceptor: NodeLinkAcceptor): Effect.Effect<unknown, unknown> =>
+      via === undefined ? direct.connect(target, channel, acceptor) : links.connect(via, target.nodeId, channel, acceptor)
+    return Effect.suspend(() =>
+      mayEcho() ? echo((acceptor) => connect(echoChannel, acceptor)) : connect(detourChannel, closeAtOnce)
+    )
+  }
+
   private follow(target: NodeTarget): Effect.Effect<void> {
     const { links, onFound, tickMs } = this.parts
     const { nodeId } = target
@@ -89,7 +102,7 @@ export class DetourRoutes {
       yield* Effect.logWarning(
         `node ${nodeId} cannot be reached directly at ${target.address}; links to it pass through node ${via.nodeId}`
       )
-      onFound()
+      onFound(nodeId)
       for (const waiter of this.waiters) if (waiter.nodeId === nodeId && this.waiters.delete(waiter)) waiter.resume()
       for (let answered = 0; answered < probesToRecover;) {
         yield* Effect.sleep(probeTicks * tickMs)
@@ -102,7 +115,7 @@ export class DetourRoutes {
   }
 
   private search(target: NodeTarget): Effect.Effect<NodeTarget | undefined> {
-    const { candidates, direct, links, tickMs } = this.parts
+    const { candidates, direct, tickMs } = this.parts
     return Effect.gen({ self: this }, function* () {
       const all = candidates().filter(
         ({ nodeId }) => nodeId !== direct.nodeId && nodeId !== target.nodeId && !this.viaByNode.has(nodeId)
@@ -111,15 +124,13 @@ export class DetourRoutes {
       const first = (this.searchCount++ * candidatesAtOnce) % all.length
       const asked = [...all.slice(first), ...all.slice(0, first)].slice(0, candidatesAtOnce)
       const beganMs = performance.now()
-      const found = yield* Effect.option(
-        Effect.raceAll(asked.map((via) => Effect.as(links.connect(via, target.nodeId, detourChannel, probe), { ...via })))
-      )
+      const found = yield* Effect.option(Effect.raceAll(asked.map((via) => Effect.as(this.probe(target, via), { ...via }))))
       if (Option.isNone(found)) return undefined
       // On a busy machine both probes are slow, so the direct one gets more time than the detour took.
       const waitMs = Math.max(tickMs, 2 * (performance.now() - beganMs))
-      const confirmed = Effect.andThen(Effect.sleep(waitMs), links.connect(found.value, target.nodeId, detourChannel, probe))
+      const confirmed = Effect.andThen(Effect.sleep(waitMs), this.probe(target, found.value))
       // The direct probe stays open meanwhile: a node that stalls between the probes answers that one first.
-      const answered = Effect.catch(direct.connect(target, detourChannel, probe), () => Effect.never)
+      const answered = Effect.catch(this.probe(target), () => Effect.never)
       return yield* Effect.raceFirst(Effect.as(answered, undefined), Effect.as(confirmed, found.value)).pipe(
         Effect.timeout(2 * waitMs),
         Effect.orElseSucceed(() => undefined)
@@ -128,6 +139,6 @@ export class DetourRoutes {
   }
 
   private answersDirectly(target: NodeTarget, waitMs: number): Effect.Effect<boolean> {
-    return Effect.isSuccess(Effect.timeout(this.parts.direct.connect(target, detourChannel, probe), waitMs))
+    return Effect.isSuccess(Effect.timeout(this.probe(target), waitMs))
   }
 }

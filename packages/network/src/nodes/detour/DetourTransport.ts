@@ -2,10 +2,12 @@
  * A `NodeTransport` over another one, which keeps two nodes connected while the path between them is cut: their links then pass through a third node.
  * Raft, replication and all protocols use it without knowing.
  *
- * A search for a detour starts when a connection attempt fails or is slow, or when a link has been silent for longer than its signs of life allow.
+ * A search for a detour starts when a connection attempt fails or is slow, when a probe fails, or when a link has been silent for longer than its
+ * signs of life allow.
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
+import { echoChannel } from "@effectmq/schemas/rpc/Echo"
 import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -14,6 +16,7 @@ import type { Scope } from "effect/Scope"
 import { clusterMeters } from "../ClusterMeters.js"
 import { DetourLinks, onClosed } from "./DetourLinks.js"
 import { DetourRoutes } from "./DetourRoutes.js"
+import { acceptEcho } from "./echo.js"
 import type { RunFork } from "../DialedLink.js"
 import {
   type NodeLink,
@@ -29,6 +32,8 @@ export interface DetourTransportOptions {
   readonly addressOf: (nodeId: number) => string | undefined
   /** The nodes that may be asked to forward links. */
   readonly candidates: () => ReadonlyArray<NodeTarget>
+  /** Whether all nodes accept `echoChannel`. */
+  readonly mayEcho: () => boolean
   /** How often links are checked; all other times are multiples of it. Default 500 ms. */
   readonly tickMs?: number | undefined
 }
@@ -37,27 +42,28 @@ export interface DetourTransportOptions {
 const silentTicksMax = 4
 
 interface Watched {
+  readonly channel: string
   heardCount: number | undefined
   silentTicks: number
 }
 
 export const make = (
   base: NodeTransportService,
-  { addressOf, candidates, tickMs = 500 }: DetourTransportOptions
+  { addressOf, candidates, mayEcho, tickMs = 500 }: DetourTransportOptions
 ): Effect.Effect<NodeTransportService, never, Meters | Scope> =>
   Effect.gen(function* () {
     const run: RunFork = yield* FiberSet.makeRuntime<never>()
     const watchedByLink = new Map<NodeLink, Watched>()
     const watched =
-      (acceptor: NodeLinkAcceptor): NodeLinkAcceptor =>
+      (channel: string, acceptor: NodeLinkAcceptor): NodeLinkAcceptor =>
       (link) => {
         if (link.heardCount === undefined) return acceptor(link)
-        watchedByLink.set(link, { heardCount: link.heardCount, silentTicks: 0 })
+        watchedByLink.set(link, { channel, heardCount: link.heardCount, silentTicks: 0 })
         return onClosed(acceptor(link), () => watchedByLink.delete(link))
       }
     const direct: Pick<NodeTransportService, "connect" | "nodeId"> = {
       nodeId: base.nodeId,
-      connect: (target, channel, acceptor) => base.connect(target, channel, watched(acceptor))
+      connect: (target, channel, acceptor) => base.connect(target, channel, watched(channel, acceptor))
     }
 
     const checkSilent = (): void => {
@@ -69,6 +75,12 @@ export const make = (
         else if (address !== undefined) routes.suspect({ nodeId, address })
       }
     }
+    /** A link that is not silent would stall with its first large frame. The peer's own probes must still decide its route. */
+    const onFound = (nodeId: number): void => {
+      for (const [link, { channel }] of watchedByLink) {
+        if (link.peerNodeId === nodeId && channel !== echoChannel) link.close("the direct path to the other node is cut")
+      }
+    }
     const tick = (): void => {
       for (const [{ heardCount }, one] of watchedByLink) {
         one.silentTicks = heardCount === one.heardCount ? one.silentTicks + 1 : 0
@@ -77,12 +89,14 @@ export const make = (
       checkSilent()
     }
     const links = new DetourLinks(direct, addressOf, run)
-    const routes: DetourRoutes = new DetourRoutes({ direct, links, candidates, tickMs, run, onFound: checkSilent })
+    const routes: DetourRoutes = new DetourRoutes({ direct, links, candidates, mayEcho, tickMs, run, onFound })
     yield* Effect.acquireRelease(
       Effect.sync(() => new Ticker(tickMs, tick)),
       (ticker) => Effect.sync(() => ticker.stop())
     )
-    yield* base.accept(detourChannel, watched(links.accept))
+    yield* base.accept(detourChannel, watched(detourChannel, links.accept))
+    yield* base.accept(echoChannel, watched(echoChannel, acceptEcho))
+    links.acceptors.set(echoChannel, acceptEcho)
     clusterMeters(yield* Meters).gauge(
       "effectmq_detours",
       "Nodes that are reached only through a third node",
@@ -119,7 +133,7 @@ export const make = (
       connect,
       accept: (channel, acceptor) =>
         Effect.gen(function* () {
-          yield* base.accept(channel, watched(acceptor))
+          yield* base.accept(channel, watched(channel, acceptor))
           links.acceptors.set(channel, acceptor)
           yield* Effect.addFinalizer(() =>
             Effect.sync(() => {
@@ -128,7 +142,15 @@ export const make = (
             })
           )
         }),
-      detours: () => routes.all()
+      detours: () => routes.all(),
+      silentNodes: () =>
+        [...watchedByLink].flatMap(([{ peerNodeId }, { silentTicks }]) => (silentTicks < silentTicksMax ? [] : [peerNodeId])),
+      probe: (target, waitMs) =>
+        Effect.suspend(() => routes.probe(target, routes.viaOf(target.nodeId))).pipe(
+          Effect.timeout(waitMs),
+          Effect.tapError(() => Effect.sync(() => routes.suspect(target))),
+          Effect.isSuccess
+        )
     }
   })
 

@@ -1,0 +1,76 @@
+/**
+ * The leader's part in probations. A node that fails gets no shard groups back until it has worked without a fault for some time, and that
+ * time doubles with each relapse. A single silence is an ordinary outage, and is only remembered.
+ *
+ * The records are in the metadata, so they outlast the leader. The times are on the leader's clock, and begin again with each leader.
+ */
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
+import { failedNodes, type NodeFailure } from "@effectmq/schemas/metadata/NodeAdmission"
+import * as Effect from "effect/Effect"
+import { failureRecordOf } from "../core/cluster/probation.js"
+import type { Image } from "../core/image/Image.js"
+import { groupsOf } from "../core/placement/Groups.js"
+import * as Definitions from "../Definitions.js"
+
+const firstProbationMs = 15_000
+const probationMsMax = 32 * firstProbationMs
+/** A node that has worked for so long after its probation starts afresh. */
+const memoryMs = probationMsMax
+
+const probationMsOf = (count: number): number => Math.min(probationMsMax, firstProbationMs * 2 ** (count - 1))
+
+export class Probations {
+  private readonly fitSinceMsByNode = new Map<number, number>()
+
+  constructor(private readonly write: (step: Definitions.Step) => Effect.Effect<unknown, MetadataError>) {}
+
+  /** This node does not lead. */
+  reset(): void {
+    this.fitSinceMsByNode.clear()
+  }
+
+  failed(image: Image, nodeId: number, { cause, reason }: NodeFailure): Effect.Effect<void, MetadataError> {
+    const { revision = 0, value: known } = failureRecordOf(image, nodeId) ?? {}
+    const put = (isOnProbation: boolean, probationCount: number) =>
+      Effect.asVoid(
+        this.write(Definitions.put(failedNodes, String(nodeId), { cause, reason, isOnProbation, probationCount }, revision))
+      )
+    this.fitSinceMsByNode.delete(nodeId)
+    // Silence says less than the other causes, and often follows from them.
+    if (known?.isOnProbation === true)
+      return cause === known.cause || cause === "silence" ? Effect.void : put(true, known.probationCount)
+    if (known === undefined && cause === "silence")
+      return groupsOf(image).some(({ replicas }) => replicas.length > 1) ? put(false, 0) : Effect.void
+    const count = (known?.probationCount ?? 0) + 1
+    const line = `node ${nodeId} is on probation, and gets no shard groups until it has worked for ${probationMsOf(count) / 1000} s`
+    return Effect.andThen(put(true, count), Effect.logWarning(`${line}: ${reason}`))
+  }
+
+  /** The node has been silent for long, so the cause of its probation no longer explains its absence. */
+  staysSilent(image: Image, nodeId: number): Effect.Effect<void, MetadataError> {
+    const record = failureRecordOf(image, nodeId)
+    if (record?.value.isOnProbation !== true || record.value.cause === "silence") return Effect.void
+    const silent = { ...record.value, cause: "silence", reason: "it has failed, and then fallen silent" } as const
+    return Effect.asVoid(this.write(Definitions.put(failedNodes, record.name, silent, record.revision)))
+  }
+
+  /** Ends the probations that are over, and forgets old failures. */
+  review(image: Image, nowMs: number, isFit: (nodeId: number) => boolean): Effect.Effect<void, MetadataError> {
+    return Effect.forEach(
+      Definitions.list(image, failedNodes, defaultTenant),
+      ({ name, revision, value }) => {
+        const nodeId = Number(name)
+        const isRemoved = !image.nodesById.has(name)
+        if (!isFit(nodeId)) this.fitSinceMsByNode.set(nodeId, nowMs)
+        const fitMs = nowMs - this.fitSinceMsByNode.getOrInsert(nodeId, nowMs)
+        if (!isRemoved && fitMs < (value.isOnProbation ? probationMsOf(value.probationCount) : memoryMs)) return Effect.void
+        this.fitSinceMsByNode.delete(nodeId)
+        if (isRemoved || !value.isOnProbation) return this.write(Definitions.remove(failedNodes, name, revision))
+        const ended = this.write(Definitions.put(failedNodes, name, { ...value, isOnProbation: false }, revision))
+        return Effect.andThen(ended, Effect.logInfo(`the probation of node ${nodeId} is over`))
+      },
+      { discard: true }
+    )
+  }
+}
