@@ -82,8 +82,31 @@ it("a stalled member's backlog goes to a member that keeps up", async () => {
 it("a slow member gets only a part of a stalled member's backlog, so that it need not send the backlog back", async () => {
   await memberWithBacklog(jobs(600), 1)
   member(2, true, 1)
-  await eventually(() => expect(groupOn(2)?.isStalled).toBe(true))
+  await eventually(() => expect(groupOn(2)?.isBusy).toBe(true))
   expect(groupOn(1)?.waitingCount).toBeGreaterThan(300)
+})
+
+it.each([1, 2] as const)("transferred jobs of QoS %i go before a newer backlog, and are given out once", async (qos) => {
+  const oldAtMs = Date.now() - 1000
+  const second = member(2, true, 0)
+  // The backlog is longer than the queue of the feed, which therefore reads the transfer from the log again.
+  const newer = jobs(1500)
+  for (const text of newer) cluster.publish(2, "jobs", text, { qos })
+  const first = member(1, true, 0)
+  await eventually(() => expect([groupOn(2)?.waitingCount, groupOn(2)?.isBusy]).toEqual([newer.length, true]))
+  await cluster.routed(2)
+  cluster.publish(1, "jobs", "old", { qos, atMs: oldAtMs })
+  await eventually(() => expect(groupOn(1)?.waitingCount).toBe(1))
+  leave(1, first)
+  await eventually(() => expect(groupOn(1)).toBeUndefined())
+  await cluster.send(1, "jobs", "last", { qos })
+  second.room = 100
+  groupOn(2)?.pump()
+  await eventually(() => {
+    second.acknowledge()
+    expect(groupOn(2)?.isDrained).toBe(true)
+  })
+  expect(second.received).toEqual(["old", ...newer, "last"])
 })
 
 it("a message that is too large for a link waits for a member of its node", async () => {

@@ -308,6 +308,10 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     }
   }
 
+  waitChanged(key: string): void {
+    this.sharedPeers.changed(key)
+  }
+
   invalidated(): void {
     this.sharedPeers.changed()
     this.routesBySignature.clear()

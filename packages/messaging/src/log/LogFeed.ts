@@ -152,6 +152,11 @@ export class LogFeed<M> implements ReplayRider {
     return this.queue.length - this.head
   }
 
+  /** When the first message in memory was published. Infinite if there is none. */
+  get oldestAtMs(): number {
+    return this.queuedCount === 0 ? Number.POSITIVE_INFINITY : (this.queue[this.head] as Queued<M>).entry.message.publishedAtMs
+  }
+
   /** The reader has accepted everything that has committed. */
   get isCurrent(): boolean {
     return this.queuedCount === 0 && this.firstLagging() === nowhere

@@ -1,5 +1,6 @@
 /**
- * Passes the backlog of one shared subscription to its members in other shard groups, if the members in this one have left or are stalled.
+ * Passes the backlog of one shared subscription to its members in other shard groups, if the members in this one have left or those
+ * would serve it sooner. Idle members get any message, and busy members get the messages that are older than their own.
  *
  * Invariants
  * - A logged message stays outstanding here until another log has it.
@@ -14,16 +15,18 @@ import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Need, RemoteMembers } from "../subscribers/RemoteMembers.js"
 import { transferOriginOf } from "../routing/Transfer.js"
+import { ageMarginMs, MemberBacklogs, passedToBusyMax, shedPerCheckMax } from "./MemberBacklogs.js"
+import { Pace } from "./Pace.js"
 
-/** Members are stalled if none of them has had capacity between two checks, and messages have waited. */
+/** Members are busy if none of them has had capacity between two checks, and messages have waited. */
 const checkMs = 100
-/** A check passes on no more than this from the members' queues, so the receivers can report a stall before their own queues overflow. */
-const shedPerCheckMax = 500
 /**
- * Stalled members pass on this many messages between two checks at first. The quota doubles while the receivers keep up, and halves while
+ * Busy members pass on this many messages between two checks at first. The quota doubles while the receivers keep up, and halves while
  * they do not. Without it, slow members would send the whole backlog to each other after every acknowledgement.
  */
-const quotaMin = 16
+const quotaMin = 2
+/** A changed wait is reported if it differs by this time and by this share. */
+const waitChangeMin = { ms: 200, share: 1 / 16 }
 const transfersMax = 256
 const retryMs = 1000
 const scanBytesMax = 256 * 1024
@@ -31,8 +34,7 @@ const scanBytesMax = 256 * 1024
 const transferClientId = "\0transfer"
 
 const needs = {
-  liveBacklog: { isStored: false, wantsRoom: true },
-  loggedBacklog: { isStored: true, wantsRoom: true },
+  idleMembers: { isStored: true, wantsRoom: true },
   withoutMembers: { isStored: true, wantsRoom: false }
 } satisfies Record<string, Need>
 
@@ -46,21 +48,31 @@ export interface OverflowOwner {
   /** The messages that are being transferred, for all subscriptions. */
   transferCount: number
   passOn(group: SharedGroup, message: Message): boolean
-  shed(group: SharedGroup, message: Message): void
+  shed(group: SharedGroup, message: Message, need: Need): void
   /** Counts a message that no member gets. */
   drop(): void
-  stallChanged(group: SharedGroup): void
+  backlogChanged(group: SharedGroup): void
   /** Removes a group that has no members, if it has nothing to pass on. */
   review(group: SharedGroup): void
 }
 
+/** What may be transferred until the next check. */
+interface Passing {
+  readonly need: Need
+  /** Only messages that were published before this. */
+  readonly beforeMs: number
+  readonly countMax: number
+}
+
 export class GroupOverflow implements Overflow {
   readonly key: string
-  isStalled = false
-  isShedding = false
+  isBusy = false
+  waitMs: number | undefined
   isResolving = false
-  /** The members that were given messages beyond their capacity. */
-  private backlogged: Set<Subscriber> | undefined
+  private backlogs: MemberBacklogs | undefined
+  /** Defined from the first check at which the members had no capacity. */
+  private pace: Pace | undefined
+  private passing: Passing | undefined
   /** The places of logged messages that are too large for a link, and wait for a member here. */
   private readonly oversized: Array<Pick<LogEntry, "source" | "offset">> = []
   private quota = quotaMin
@@ -78,11 +90,21 @@ export class GroupOverflow implements Overflow {
   }
 
   get capacity(): number {
-    const { group, owner } = this
-    if (group.online && (!this.isStalled || this.passedCount >= this.quota)) return 0
+    if (!this.mayTransfer) return 0
+    const { group, owner, passing } = this
+    const isDue = passing !== undefined && this.passedCount < passing.countMax && group.oldestLoggedAtMs < passing.beforeMs
     const { remote } = owner
-    if (remote === undefined || owner.isDeparting) return 0
-    return remote.canTransfer(this.key, this.need) ? transfersMax - this.transferCount : 0
+    if ((group.online && !isDue) || remote === undefined || owner.isDeparting) return 0
+    const need = isDue || group.size === 0 ? this.need : needs.idleMembers
+    return remote.canTransfer(this.key, need) ? transfersMax - this.transferCount : 0
+  }
+
+  get mayTransfer(): boolean {
+    return this.passing !== undefined || !this.group.online
+  }
+
+  get isShedding(): boolean {
+    return this.backlogs?.redirect !== undefined
   }
 
   get waitingCount(): number {
@@ -90,12 +112,13 @@ export class GroupOverflow implements Overflow {
   }
 
   private get need(): Need {
-    return this.group.size === 0 ? needs.withoutMembers : needs.loggedBacklog
+    return this.group.size === 0 ? needs.withoutMembers : (this.passing?.need ?? needs.idleMembers)
   }
 
   passOn(message: Message): boolean {
-    if (!this.isShedding) return this.owner.passOn(this.group, message)
-    this.owner.shed(this.group, message)
+    const redirect = this.backlogs?.redirect
+    if (redirect === undefined) return this.owner.passOn(this.group, message)
+    redirect(message)
     return true
   }
 
@@ -106,7 +129,7 @@ export class GroupOverflow implements Overflow {
   }
 
   transfer(entry: LogEntry): void {
-    const { group, owner } = this
+    const { group, need, owner } = this
     const { source, offset } = entry
     const message = entry.message.compact()
     if (owner.remote?.fits(message) !== true) return void this.oversized.push({ source, offset })
@@ -114,7 +137,7 @@ export class GroupOverflow implements Overflow {
       const isSent = owner.remote?.transfer(
         this.key,
         message,
-        this.need,
+        need,
         (error) => done(error === undefined, error?.isOutcomeUnknown),
         origin
       )
@@ -127,7 +150,7 @@ export class GroupOverflow implements Overflow {
       // If the record of a QoS 2 message may have been stored, the next activation decides.
       else if (message.qos < 2 || !isOutcomeUnknown) owner.space.time.after(retryMs, () => group.release(source, offset))
     }
-    if (group.online) this.passedCount++
+    if (this.passing !== undefined) this.passedCount++
     this.transferCount++
     owner.transferCount++
     if (message.qos < 2) return send()
@@ -172,22 +195,28 @@ export class GroupOverflow implements Overflow {
   }
 
   overfilled(member: Subscriber): void {
-    this.backlogged = (this.backlogged ?? new Set()).add(member)
+    this.backlogs ??= new MemberBacklogs(this.group)
+    this.backlogs.add(member, this.owner.space.time)
     this.look()
   }
 
+  progressed(member: Subscriber): void {
+    if (this.pace !== undefined) this.pace.hasProgressed = true
+    this.backlogs?.progressed(member)
+  }
+
   left(member: Subscriber): void {
-    this.backlogged?.delete(member)
+    this.backlogs?.delete(member)
   }
 
   look(): void {
     const { group, owner } = this
-    const isSteady = !this.isStalled && !this.isCheckDue && this.backlogged === undefined && this.oversized.length === 0
+    const isSteady = this.pace === undefined && !this.isCheckDue && this.backlogs === undefined && this.oversized.length === 0
     if (isSteady && group.size > 0 && !group.hasLoggedBacklog) return
     if (group.memberCapacity > 0) this.keptUp()
     else if (group.size === 0) {
       if (group.isDrained) this.checkLater()
-    } else if (group.online && (this.backlogged !== undefined || group.hasLoggedBacklog)) {
+    } else if (!this.isCheckDue && (this.backlogs !== undefined || group.hasLoggedBacklog || (this.isBusy && group.online))) {
       const hasOtherMembers = group.onlineCount > 1 || owner.remote?.isConnected(this.key) === true
       if (hasOtherMembers) this.checkLater()
     }
@@ -195,20 +224,27 @@ export class GroupOverflow implements Overflow {
 
   private keptUp(): void {
     // The member that has capacity need not be one of those for which messages wait.
-    if (this.backlogged !== undefined) this.checkLater()
+    if (this.backlogs !== undefined) this.checkLater()
     this.hadCapacity = true
     this.quota = quotaMin
     this.passedCount = 0
-    this.setStalled(false)
+    this.pace = this.passing = undefined
+    this.report(false, undefined)
     // The group looks again when it has read the message, so only one is in memory at a time.
     const place = this.group.capacity > 0 ? this.oversized.shift() : undefined
     if (place !== undefined) this.group.release(place.source, place.offset)
   }
 
-  private setStalled(isStalled: boolean): void {
-    if (isStalled === this.isStalled) return
-    this.isStalled = isStalled
-    this.owner.stallChanged(this.group)
+  private report(isBusy: boolean, waitMs: number | undefined): void {
+    const before = this.waitMs
+    const isSameWait =
+      waitMs === undefined || before === undefined
+        ? waitMs === before
+        : Math.abs(waitMs - before) < Math.max(waitChangeMin.ms, waitChangeMin.share * before)
+    if (isBusy === this.isBusy && isSameWait) return
+    this.isBusy = isBusy
+    this.waitMs = waitMs
+    this.owner.backlogChanged(this.group)
   }
 
   private checkLater(): void {
@@ -223,45 +259,41 @@ export class GroupOverflow implements Overflow {
 
   private check(): void {
     const { group, owner } = this
+    this.passing = undefined
     if (owner.isDeparting) return
     if (group.size === 0) return owner.review(group)
-    if (this.hadCapacity || group.memberCapacity > 0) {
-      this.passToIdleMembers()
-      return this.look()
-    }
-    if (owner.remote === undefined) return this.look()
-    this.setStalled(true)
-    const hasReceiver = owner.remote?.canTransfer(this.key, needs.liveBacklog) === true
-    this.quota = hasReceiver ? Math.max(this.quota, 2 * this.passedCount) : Math.max(quotaMin, Math.floor(this.quota / 2))
+    const isFull = !this.hadCapacity && group.memberCapacity === 0
+    this.backlogs?.balance(owner.space.time.uptimeMs())
+    if (this.backlogs?.isEmpty === true) this.backlogs = undefined
+    if (isFull && owner.remote !== undefined) this.compareWith(owner.remote)
+    group.pump()
+  }
+
+  /** Reports the backlog, and passes its oldest messages to the shard groups that would serve them sooner. */
+  private compareWith(remote: RemoteMembers): void {
+    const { backlogs, group, owner } = this
+    const [nowMs, uptimeMs] = [owner.space.time.nowMs(), owner.space.time.uptimeMs()]
+    const isFirstCheck = this.pace === undefined
+    const pace = (this.pace ??= new Pace(uptimeMs))
+    pace.check(uptimeMs)
+    const waitedMs = nowMs - Math.min(nowMs, group.oldestLoggedAtMs, backlogs?.oldestAtMs ?? nowMs)
+    const takesMore = group.online && Number.isFinite(pace.leadMs) && backlogs?.haveRoom !== false
+    this.report(group.online, takesMore ? waitedMs + pace.leadMs : undefined)
+    // Members that became busy at the same moment have not reported it yet.
+    if (isFirstCheck) return
+
+    const need = { isStored: group.hasLoggedBacklog, wantsRoom: true, waitedMs: waitedMs - ageMarginMs }
+    const shortestWaitMs = remote.shortestWaitMs(this.key, need)
+    const [hasReceiver, isIdle] = [Number.isFinite(shortestWaitMs), shortestWaitMs === 0]
+    if (hasReceiver) this.quota = Math.max(this.quota, 2 * this.passedCount)
+    else if (pace.mayPass) this.quota = Math.max(quotaMin, Math.floor(this.quota / 2))
     this.passedCount = 0
-    if (hasReceiver) this.shedQueues()
-    if (this.backlogged !== undefined || group.hasLoggedBacklog) group.pump()
-  }
-
-  /** Takes messages from the queues of full members for as long as another member in this shard group has capacity. */
-  private passToIdleMembers(): void {
-    const { backlogged, group } = this
-    for (const member of backlogged ?? []) {
-      let hasWaiting = member.capacity === 0
-      while (hasWaiting && group.memberCapacity > 0)
-        hasWaiting = (member.returnWaiting?.(group, Math.min(group.memberCapacity, shedPerCheckMax)) ?? 0) > 0
-      if (!hasWaiting) backlogged?.delete(member)
-    }
-    if (backlogged?.size === 0) this.backlogged = undefined
-  }
-
-  private shedQueues(): void {
-    const { backlogged, group } = this
-    const countMax = Math.min(this.quota, shedPerCheckMax)
-    let left = countMax
-    this.isShedding = true
-    for (const member of backlogged ?? []) {
-      left -= member.returnWaiting?.(group, left) ?? 0
-      if (left === 0) break
-      backlogged?.delete(member)
-    }
-    this.isShedding = false
-    this.passedCount += countMax - left
-    if (backlogged?.size === 0) this.backlogged = undefined
+    if (!isIdle && !(hasReceiver && pace.mayPass)) return
+    const beforeMs = isIdle ? Number.POSITIVE_INFINITY : nowMs - shortestWaitMs - ageMarginMs
+    const countMax = isIdle ? this.quota : Math.min(this.quota, passedToBusyMax)
+    const liveNeed = { ...need, isStored: false }
+    this.passedCount +=
+      backlogs?.shed(Math.min(countMax, shedPerCheckMax), beforeMs, (message) => owner.shed(group, message, liveNeed)) ?? 0
+    if (need.isStored) this.passing = { need, beforeMs, countMax }
   }
 }

@@ -22,7 +22,7 @@ import type { SpacePeers } from "../SpacePeers.js"
 import type { Subscriber, Subscription } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { GroupOverflow, type OverflowOwner } from "./GroupOverflow.js"
-import type { RemoteMembers } from "../subscribers/RemoteMembers.js"
+import type { Need, RemoteMembers } from "../subscribers/RemoteMembers.js"
 import { chosenSubscriptions, isTransfer, nameOfKey, type SubscriptionName, transferOf } from "../routing/Transfer.js"
 
 interface Space extends GroupSurroundings {
@@ -43,6 +43,7 @@ const retryMs = 100
 /** Messages that are in no log wait up to this size for a link to another member. */
 const waitingBytesMax = 64 * 1024 * 1024
 const waitingOverheadBytes = 400
+const anyMember: Need = { isStored: false, wantsRoom: false }
 
 export class SharedSubscriptions implements OverflowOwner {
   readonly durable: DurableGroups
@@ -155,13 +156,13 @@ export class SharedSubscriptions implements OverflowOwner {
     group.pump()
   }
 
-  stallChanged(group: SharedGroup): void {
+  backlogChanged(group: SharedGroup): void {
     this.space.routes.watcher?.grouped(group)
   }
 
   /** Gives a message that is in no log to a member. */
   dispatch(group: SharedGroup, message: Message): boolean {
-    if (!group.dispatch(message)) return this.passOn(group, message)
+    if (!group.dispatch(message, isTransfer(message))) return this.passOn(group, message)
     this.space.counters.deliveries++
     return true
   }
@@ -213,9 +214,9 @@ export class SharedSubscriptions implements OverflowOwner {
     return true
   }
 
-  /** Transfers a message from the queue of a stalled member, or else gives it back. */
-  shed(group: SharedGroup, message: Message): void {
-    if (!this.transfer(groupKey(group), message, true)) this.passOn(group, message)
+  /** Transfers a message from the queue of a busy member, or else gives it back. */
+  shed(group: SharedGroup, message: Message, need: Need): void {
+    if (!this.transfer(groupKey(group), message, need)) this.passOn(group, message)
   }
 
   stop(): void {
@@ -227,7 +228,7 @@ export class SharedSubscriptions implements OverflowOwner {
   private place(subscription: SubscriptionName, message: Message): "placed" | "waits" | "unwanted" {
     const { remote, space } = this
     const own = space.routes.group(subscription.filter, subscription.name)
-    if (own?.dispatch(message) === true) return "placed"
+    if (own?.dispatch(message, true) === true) return "placed"
     if (remote === undefined || message.qos === 0) return "unwanted"
     const key = groupKey(subscription)
     const isLogged = own === undefined ? this.isStoredElsewhere(subscription) : own.feed !== undefined && own.qos > 0
@@ -236,13 +237,12 @@ export class SharedSubscriptions implements OverflowOwner {
       return "placed"
     }
     if (!remote.fits(message)) return "unwanted"
-    if (this.transfer(key, message, false)) return "placed"
+    if (this.transfer(key, message, anyMember)) return "placed"
     return remote.isConnected(key) || space.peers?.mayBeBehind === true ? "waits" : "unwanted"
   }
 
-  private transfer(key: string, message: Message, wantsRoom: boolean): boolean {
+  private transfer(key: string, message: Message, need: Need): boolean {
     const { remote } = this
-    const need = { isStored: false, wantsRoom }
     if (remote?.fits(message) !== true || !remote.canTransfer(key, need)) return false
     this.transferCount++
     return remote.transfer(key, message, need, (error) => {

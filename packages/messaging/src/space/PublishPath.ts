@@ -26,8 +26,8 @@ import { type Acknowledger, PendingPublish } from "../routing/Publish.js"
 import { isTransfer } from "../routing/Transfer.js"
 import type { SharedSubscriptions } from "../shared/SharedSubscriptions.js"
 import type { SpacePeers } from "../SpacePeers.js"
-import type { Holder } from "../subscribers/GroupSnapshot.js"
 import { isForPublisherItself } from "../subscribers/Match.js"
+import { nobody } from "../subscribers/GroupSnapshot.js"
 import type { SharedGroup } from "../subscribers/SharedGroup.js"
 import type { Match } from "../subscribers/Subscriber.js"
 import { readersOf } from "./logReaders.js"
@@ -50,9 +50,6 @@ interface Space {
 /** Whether QoS 1 and 2 have other receivers than live subscribers and stored topics. */
 const hasOtherReceivers = ({ crowd, groups, logged, peers }: Route): boolean =>
   logged.length > 0 || groups.length > 0 || peers !== undefined || (crowd !== undefined && crowd.loggedCount > 0)
-
-/** Holds what a group has given out without the log. */
-const nobody: Holder = { clientId: "", incarnation: 0, handOut: 0 }
 
 /** A delivery that is put off is dropped without notice if its publish fails. Its snapshot counts as released after this time. */
 const putOffMsMax = 60_000
@@ -162,7 +159,7 @@ export class PublishPath {
     for (const group of groups) {
       const { feed } = group
       if (feed === undefined) continue
-      if (publish.fed?.includes(group) === true) group.committed(publish)
+      if (publish.fed?.includes(group) === true) group.committed(publish, isTransfer(publish.message))
       // It was given to a member when it was published: the group became durable, or of QoS 1, since.
       else if (feed.safePosition(publish.source) <= publish.offset) group.pass(publish.source, publish.offset, nobody)
     }

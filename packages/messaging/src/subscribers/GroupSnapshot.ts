@@ -22,3 +22,6 @@ export interface GroupSnapshot {
   /** The messages that the group has read but not finished, and those whose delivery began before it read them. */
   readonly places: ReadonlyArray<GroupPlace>
 }
+
+/** Holds a message that was done before the feed came by it. No session has this id, so a restart does not give the message out again. */
+export const nobody: Holder = { clientId: "", incarnation: 0, handOut: 0 }

@@ -6,16 +6,18 @@
  *   *outstanding* until a member settled them. What is released by a member that left goes to another before anything newer.
  * - A message that has *begun* to go to a member at QoS 2 goes to nobody else [MQTT-4.8.2-4], [MQTT-4.8.2-5]; it leaves when the
  *   journal says that a restart knows that. Only a member whose session ends may give it back, before it has left.
+ * - Messages that another shard group has transferred take their place in the backlog by their age, within the limits of `EarlyEntries`.
  * - QoS 0 messages, and all messages of a group that is not durable, are given to a connected member at once, or to the `overflow`.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message, QoS } from "../messages/Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./Subscriber.js"
-import type { GroupPlace, GroupSnapshot, Holder } from "./GroupSnapshot.js"
+import { type GroupPlace, type GroupSnapshot, type Holder, nobody } from "./GroupSnapshot.js"
 import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
 import { matchOf } from "./Match.js"
 import { Returned } from "@effectmq/queues/core/Returned"
 import { topicHash } from "../topics/core/topicHash.js"
+import { EarlyEntries } from "./EarlyEntries.js"
 import { GroupMembers } from "./GroupMembers.js"
 
 export type SharedStrategy = "round-robin" | "random" | "sticky" | "hash-client" | "hash-topic" | "local"
@@ -38,6 +40,7 @@ export interface GroupFeed {
   /** The group has been given everything that has committed. */
   readonly isCurrent?: boolean
   readonly waitingCount?: number
+  readonly oldestAtMs?: number
   /** The next message of a source, as it has committed. */
   offer(entry: LogEntry, group: SharedGroup): void
   /** Everything before it has been given. */
@@ -50,9 +53,13 @@ export interface GroupFeed {
 export interface Overflow {
   /** How many logged messages it takes now. */
   readonly capacity: number
+  /** False if it is certain that `capacity` is 0. */
+  readonly mayTransfer: boolean
   /** The members are connected, but have had no capacity for a while. */
-  readonly isStalled: boolean
-  /** It is taking messages back from the members' queues. */
+  readonly isBusy: boolean
+  /** See `ToldGroup`. */
+  readonly waitMs: number | undefined
+  /** It is taking messages from a member's queue for a receiver that it has chosen. */
   readonly isShedding: boolean
   /** It is still finding out which messages it had transferred before a restart. */
   readonly isResolving: boolean
@@ -67,10 +74,14 @@ export interface Overflow {
   rescue(message: Message, isOutcomeUnknown: boolean): void
   /** The member was given a message beyond its capacity. */
   overfilled(member: Subscriber): void
+  progressed(member: Subscriber): void
   left(member: Subscriber): void
   /** The backlog or the members' capacity may have changed. */
   look(): void
 }
+
+/** A snapshot lists the messages that were settled ahead of the feed. From this number on, transfers wait in the order of the log. */
+const aheadMax = 4096
 
 export class SharedGroup implements MessageGroup {
   private readonly members = new GroupMembers()
@@ -78,6 +89,7 @@ export class SharedGroup implements MessageGroup {
   private readonly ledgers: ReadonlyArray<OffsetLedger>
   /** By source: what is outstanding and waits for a member. */
   private readonly returned: ReadonlyArray<Returned<LogEntry>>
+  private early: EarlyEntries | undefined
   /** Outstanding messages that are being read from the log: newer ones wait for them. */
   private fetchingCount = 0
   /**
@@ -139,18 +151,30 @@ export class SharedGroup implements MessageGroup {
     return index === -1 ? 0 : this.members.matches[index].subscriber.capacity
   }
 
-  get isStalled(): boolean {
-    return this.overflow?.isStalled === true
+  get isBusy(): boolean {
+    return this.overflow?.isBusy === true
+  }
+
+  get waitMs(): number | undefined {
+    return this.overflow?.waitMs
+  }
+
+  /** When the oldest logged message that waits in memory was published. Infinite if there is none. */
+  get oldestLoggedAtMs(): number {
+    let oldest = Math.min(this.feed?.oldestAtMs ?? Number.POSITIVE_INFINITY, this.early?.oldestAtMs ?? Number.POSITIVE_INFINITY)
+    for (const returned of this.returned) oldest = Math.min(oldest, returned.peek()?.message.publishedAtMs ?? oldest)
+    return oldest
   }
 
   /** The logged messages that wait for a member, as far as they have been counted. */
   get waitingCount(): number {
-    const elsewhere = (this.feed?.waitingCount ?? 0) + (this.overflow?.waitingCount ?? 0)
+    const elsewhere = (this.feed?.waitingCount ?? 0) + (this.early?.waitingCount ?? 0) + (this.overflow?.waitingCount ?? 0)
     return this.returned.reduce((count, { length }) => count + length, elsewhere)
   }
 
   get hasLoggedBacklog(): boolean {
-    return this.feed !== undefined && (this.feed.isCurrent === false || this.returned.some(({ length }) => length > 0))
+    if (this.feed === undefined) return false
+    return this.feed.isCurrent === false || (this.early?.waitingCount ?? 0) > 0 || this.returned.some(({ length }) => length > 0)
   }
 
   /** Whether every message for it has been settled. */
@@ -197,20 +221,44 @@ export class SharedGroup implements MessageGroup {
   }
 
   /** Gives a message that is not in the log to one member; false where nobody is connected. */
-  dispatch(message: Message): boolean {
+  dispatch(message: Message, wasReturned = false): boolean {
     const member = this.pick(message)
     if (member === undefined) return false
     const { subscriber } = member
     if (subscriber.capacity === 0) this.overflow?.overfilled(subscriber)
-    subscriber.deliver(message, member)
+    subscriber.deliver(message, member, wasReturned)
     return true
   }
 
+  /** Gives a message from the queue of one member to another. */
+  redeliver(message: Message, member: Subscriber): void {
+    const index = this.members.indexOf(member)
+    if (index === undefined || !member.online) this.overflow?.rescue(message, false)
+    else member.deliver(message, this.members.matches[index], true)
+  }
+
+  /** The member has made room for another message. */
+  progressed(member: Subscriber): void {
+    this.overflow?.progressed(member)
+    this.pump()
+  }
+
   /** A message that was counted in `uncommittedCount` has committed. */
-  committed(entry: LogEntry): void {
+  committed(entry: LogEntry, isTransfer = false): void {
     this.uncommittedCount--
+    if (isTransfer && this.mayTakeEarly(entry)) {
+      this.ledgers[entry.source]?.hold(entry.offset)
+      this.early ??= new EarlyEntries(this.ledgers.length)
+      this.early.add(entry)
+      return this.pump()
+    }
     this.feed?.offer(entry, this)
     this.overflow?.look()
+  }
+
+  private mayTakeEarly({ offset, source }: LogEntry): boolean {
+    if (!this.online || !this.hasLoggedBacklog || this.early?.isFull === true) return false
+    return this.begun[source].size < aheadMax && offset >= (this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY)
   }
 
   /** A message that was counted in `uncommittedCount` is not in the log. `unrepeated` is given if it may not be sent again. */
@@ -220,13 +268,17 @@ export class SharedGroup implements MessageGroup {
     this.overflow?.look()
   }
 
-  /** Gives a logged message to one member with capacity, or else to the overflow; it is outstanding until settled. */
+  /** Takes the next message of the feed. */
   accept(entry: LogEntry): void {
     const { source, offset } = entry
-    if (this.passes(source, offset)) return
+    if (this.early?.has(source, offset) !== true && !this.passes(source, offset)) this.give(entry)
+  }
+
+  /** Gives a logged message to one member with capacity, or else to the overflow; it is outstanding until settled. */
+  private give(entry: LogEntry): void {
     const { overflow } = this
-    this.ledgers[source]?.hold(offset)
-    if (overflow !== undefined && overflow.capacity > 0 && this.memberCapacity === 0) return overflow.transfer(entry)
+    this.ledgers[entry.source]?.hold(entry.offset)
+    if (overflow?.mayTransfer === true && this.memberCapacity === 0) return overflow.transfer(entry)
     const member = this.pick(entry.message)
     if (member === undefined) this.giveBack(entry)
     else member.subscriber.deliverLogged(entry, member)
@@ -250,6 +302,11 @@ export class SharedGroup implements MessageGroup {
   settle(source: number, offset: number): void {
     if (this.isClaimed(source, offset)) this.ledgers[source]?.settle(offset)
     const begun = this.begun[source]
+    if (this.early?.settle(source, offset) === true) {
+      // The feed must pass it, also after a restart.
+      if (!begun.has(offset)) begun.set(offset, nobody)
+      if (this.early.isSettled) this.early = undefined
+    }
     if (begun !== undefined && begun.size > 0 && offset < (this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY)) {
       begun.delete(offset)
     }
@@ -276,7 +333,7 @@ export class SharedGroup implements MessageGroup {
   /** The same for a message that is not in the log; false where there is nobody left to take it. */
   releaseLive(message: Message): boolean {
     const { overflow } = this
-    return (overflow?.isShedding !== true && this.dispatch(message)) || overflow?.passOn(message) === true
+    return (overflow?.isShedding !== true && this.dispatch(message, true)) || overflow?.passOn(message) === true
   }
 
   /** A hand-out from before a restart has not happened, so the message is given out again. */
@@ -312,8 +369,8 @@ export class SharedGroup implements MessageGroup {
       this.ledgers[source]?.hold(offset)
       this.log.fetch(source, offset, (message) => {
         this.fetchingCount--
-        if (message === undefined) this.ledgers[source]?.settle(offset)
-        else this.giveBack({ message, source, offset })
+        if (message === undefined) return this.settle(source, offset)
+        this.giveBack({ message, source, offset })
         this.pump()
       })
     }
@@ -359,10 +416,22 @@ export class SharedGroup implements MessageGroup {
   /** Takes up what was returned, then goes on with the feed. */
   pump(): void {
     for (const returned of this.returned) {
-      while (returned.length > 0 && this.capacity > 0) this.accept(returned.shift() as LogEntry)
+      while (returned.length > 0 && this.capacity > 0) this.give(returned.shift() as LogEntry)
     }
+    if (this.early !== undefined) this.pumpEarly()
     this.feed?.pump()
+    if (this.early !== undefined) this.pumpEarly()
     this.overflow?.look()
+  }
+
+  /** Gives out the transferred messages that are not newer than the next one of the feed. */
+  private pumpEarly(): void {
+    const { early, feed } = this
+    while (early !== undefined && early.oldestAtMs <= (feed?.oldestAtMs ?? Number.POSITIVE_INFINITY) && this.capacity > 0) {
+      const entry = early.shift()
+      if (entry === undefined) return
+      this.give(entry)
+    }
   }
 
   private pick(message: Message): Match | undefined {

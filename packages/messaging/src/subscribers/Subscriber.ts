@@ -68,6 +68,16 @@ export interface OpenPublish extends LogEntry {
   done(error: StorageError | undefined): void
 }
 
+/** The messages of one shared subscription that wait in a member's queue. */
+export interface MemberBacklog {
+  /** When the first of them was published. */
+  readonly oldestAtMs: number
+  /** The length of the whole queue. */
+  readonly count: number
+  /** About how many more messages the queue takes before it is half full. */
+  readonly roomCount: number
+}
+
 export interface Subscriber {
   readonly clientId: string
   /** True where QoS 1 and 2 messages for it must be in the log before they are acknowledged. */
@@ -85,10 +95,15 @@ export interface Subscriber {
    * It must then be the reader of its own feed, and neither this member nor `durable` may change.
    */
   readonly crowdKey?: number | undefined
-  /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without a `crowdKey`, it is called inside `publish`. */
-  deliver(message: Message, match: Match): void
-  /** Releases the oldest messages of the shared subscription that wait in its queue. Returns how many those were. */
-  returnWaiting?(group: MessageGroup, countMax: number): number
+  /**
+   * A message that is not in the log (QoS 0, or a subscriber that is not durable). Without a `crowdKey`, it is called inside `publish`.
+   * A message that `wasReturned` by another member of its shared subscription goes before the newer ones that wait.
+   */
+  deliver(message: Message, match: Match, wasReturned?: boolean): void
+  /** Undefined if no message of the shared subscription waits in its queue. */
+  backlogOf?(group: MessageGroup): MemberBacklog | undefined
+  /** Releases the first waiting messages of the shared subscription that were published before `beforeMs`, and returns their number. */
+  returnWaiting?(group: MessageGroup, countMax: number, beforeMs: number): number
   /** Called in place of `deliver` if the message has expired while it waited for a crowd. */
   dropExpired?(message: Message, match: Match): void
   /**

@@ -8,10 +8,19 @@ import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "../../routing/core/GroupNodes.js"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 
-/** Of a filter: 0 nobody wants it, else the sum of these. A shared group adds four times its connected members, and is not live while they are stalled. */
+/** Of a filter: 0 nobody wants it, else the sum of these. A shared group adds four times its connected members, and is not live while they are busy. */
 export const liveKind = 1
 export const storedKind = 2
 export const membersOf = (kinds: number): number => kinds >> 2
+
+/** A busy shared group adds its `waitMs` above the lower 32 bits, which the bit operations on the other parts ignore. */
+const waitFactor = 2 ** 32
+const waitUnitMs = 100
+const waitUnitsMax = 2 ** 20
+export const waitMsOf = (kinds: number): number | undefined =>
+  kinds < waitFactor ? undefined : Math.floor(kinds / waitFactor) * waitUnitMs
+export const withoutWait = (kinds: number): number => kinds % waitFactor
+const waitKind = (waitMs = 0): number => Math.min(waitUnitsMax, Math.ceil(waitMs / waitUnitMs)) * waitFactor
 
 /** Names a shared group where others have filters; what one client has to itself begins with `exclusivePrefix`. */
 export const groupPrefix = "$share/"
@@ -25,11 +34,16 @@ export interface ToldGroup {
   readonly size: number
   readonly durable: boolean
   readonly onlineCount: number
-  readonly isStalled?: boolean
+  readonly isBusy?: boolean
+  /** Its busy members take over the messages that have waited longer than this elsewhere. Undefined: they take none. */
+  readonly waitMs?: number | undefined
 }
 
-const kindsOfGroup = ({ size, durable, isStalled, onlineCount }: ToldGroup): number =>
-  size === 0 ? 0 : (onlineCount > 0 && isStalled !== true ? liveKind : 0) + (durable ? storedKind : 0) + 4 * onlineCount
+const kindsOfGroup = ({ size, durable, isBusy, onlineCount, waitMs }: ToldGroup): number => {
+  if (size === 0) return 0
+  const state = onlineCount === 0 ? 0 : isBusy === true ? waitKind(waitMs) : liveKind
+  return state + (durable ? storedKind : 0) + 4 * onlineCount
+}
 
 interface Counts {
   live: number

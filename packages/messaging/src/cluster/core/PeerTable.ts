@@ -6,7 +6,7 @@
 import { type KeyFilters, KeyFilterTree } from "../../topics/core/KeyFilterTree.js"
 import { isNodeFigure, keyPrefix } from "../../topics/core/TopicFilter.js"
 import { topicOfKey } from "@effectmq/schemas/RoutingKey"
-import { exclusivePrefix, groupPrefix, storedKind } from "./OwnRoutes.js"
+import { exclusivePrefix, groupPrefix, storedKind, withoutWait } from "./OwnRoutes.js"
 
 export interface Interest {
   readonly source: RouteSource
@@ -51,6 +51,8 @@ export interface SharedInterest {
 
 export interface TableListener {
   changed(filter: string, groupId: number, kinds: number): void
+  /** Only the reported wait of a shared subscription has changed, so all routes stay valid. `key` is its `groupKey`. */
+  waitChanged?(key: string): void
   /** Any route may have changed. */
   invalidated(): void
 }
@@ -80,7 +82,13 @@ export class PeerTable {
     const before = this.filters.get(filter)
     if (before === undefined && kinds !== 0 && !filter.startsWith(groupPrefix)) this.filters.set(filter, source.interest(kinds))
     else this.put(filter, replaced(listOf(before), source, kinds))
-    for (const listener of this.listeners) listener.changed(filter, source.groupId, kinds)
+    const isOnlyWait =
+      filter.startsWith(groupPrefix) &&
+      listOf(before).some((one) => one.source === source && one.kinds !== kinds && withoutWait(one.kinds) === withoutWait(kinds))
+    for (const listener of this.listeners) {
+      if (isOnlyWait) listener.waitChanged?.(filter.slice(groupPrefix.length))
+      else listener.changed(filter, source.groupId, kinds)
+    }
   }
 
   /** Visits the interests in all filters that match the topic, apart from shared subscriptions. */

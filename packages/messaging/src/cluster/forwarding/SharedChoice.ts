@@ -1,6 +1,6 @@
 /**
  * Chooses the shard group that gets a message of a shared subscription. Each group has as many turns as it has connected members.
- * The turns of a group whose members are stalled go to the others. If no member is connected anywhere, a durable group stores the message.
+ * The turns of a group whose members are busy go to the groups with idle members. If no member is connected anywhere, a durable group stores the message.
  */
 import { topicHash } from "../../topics/core/topicHash.js"
 import type { Message } from "../../messages/Message.js"
@@ -11,7 +11,9 @@ import type { Forwarder } from "./Forwarder.js"
 export interface GroupMembersElsewhere {
   readonly forwarder: Forwarder
   readonly connectedCount: number
-  readonly isStalled?: boolean
+  readonly isBusy?: boolean
+  /** See `ToldGroup`. */
+  readonly waitMs?: number | undefined
   readonly isStored: boolean
 }
 
@@ -53,7 +55,7 @@ export class SharedChoice {
     this.ownRank = remote.filter(({ forwarder }) => forwarder.group.groupId < ownGroupId).length
     this.connected = new Weights(this.remote.map(({ connectedCount }) => connectedCount))
     this.near = new Weights(this.remote.map(({ connectedCount, forwarder }) => (forwarder.group.isNear ? connectedCount : 0)))
-    this.ready = new Weights(this.remote.map(({ connectedCount, isStalled }) => (isStalled ? 0 : connectedCount)))
+    this.ready = new Weights(this.remote.map(({ connectedCount, isBusy }) => (isBusy ? 0 : connectedCount)))
     this.storedOnline = new Weights(
       this.remote.map(({ forwarder, isStored }) => (isStored && !forwarder.group.isOffline ? 1 : 0))
     )
@@ -84,12 +86,12 @@ export class SharedChoice {
       ownWeight = own?.durable === true && own.size > 0 ? 1 : 0
       weights = ownWeight + this.storedOnline.total > 0 ? this.storedOnline : this.stored
     }
-    const isOwnStalled = own?.isStalled === true
-    if (weights.total === 0 && !isOwnStalled) return ownMembers
+    const isOwnBusy = own?.isBusy === true
+    if (weights.total === 0 && !isOwnBusy) return ownMembers
     const turn = this.turnOf(message, strategy)
     const chosen = strategy === "sticky" && ownWeight > 0 ? ownMembers : this.at(turn, ownWeight, weights)
-    if (!(chosen === ownMembers ? isOwnStalled : this.remote[chosen].isStalled)) return chosen
-    const readyWeight = own === undefined || isOwnStalled ? 0 : own.onlineCount
+    if (!(chosen === ownMembers ? isOwnBusy : this.remote[chosen].isBusy)) return chosen
+    const readyWeight = own === undefined || isOwnBusy ? 0 : own.onlineCount
     if (readyWeight + this.ready.total === 0) return chosen
     return this.at(Math.floor(turn / (ownWeight + weights.total || 1)), readyWeight, this.ready)
   }

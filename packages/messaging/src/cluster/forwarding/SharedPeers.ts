@@ -2,7 +2,7 @@
  * Finds the members of a tenant's shared subscriptions in the routes of the other shard groups, and transfers messages to them.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { liveKind, membersOf, storedKind } from "../core/OwnRoutes.js"
+import { liveKind, membersOf, storedKind, waitMsOf } from "../core/OwnRoutes.js"
 import { type Interest, kindsOf, type PeerTable, type SharedInterest } from "../core/PeerTable.js"
 import { emptyRoute } from "../../routing/core/RouteTable.js"
 import type { Message } from "../../messages/Message.js"
@@ -34,17 +34,22 @@ export const membersElsewhere = (
   return [...newestByGroup].flatMap(([groupId, interest]) => {
     const [forwarder, kinds] = [forwarders.get(groupId), kindsOf(interest)]
     const connectedCount = interest.source.hasRestarted ? 0 : membersOf(kinds)
-    const isStalled = connectedCount > 0 && (kinds & liveKind) === 0
-    return forwarder === undefined ? [] : { forwarder, connectedCount, isStalled, isStored: (kinds & storedKind) !== 0 }
+    const isBusy = connectedCount > 0 && (kinds & liveKind) === 0
+    const [isStored, waitMs] = [(kinds & storedKind) !== 0, isBusy ? waitMsOf(kinds) : undefined]
+    return forwarder === undefined ? [] : { forwarder, connectedCount, isBusy, isStored, waitMs }
   })
 }
 
 /** Higher is better, and 0 means that the group cannot take the message. */
-const rankOf = ({ connectedCount, forwarder: { group }, isStalled, isStored }: GroupMembersElsewhere, need: Need): number => {
+const rankOf = (
+  { connectedCount, forwarder: { group }, isBusy, isStored, waitMs }: GroupMembersElsewhere,
+  need: Need
+): number => {
   const isReachable = need.isStored ? isStored && group.isAwaited : connectedCount > 0 && group.hasLiveSubscribers
   if (!isReachable || !group.hasRoom) return 0
-  if (connectedCount > 0 && !isStalled) return 3
-  return need.wantsRoom ? 0 : connectedCount > 0 ? 2 : 1
+  if (connectedCount > 0 && !isBusy) return 3
+  if (need.wantsRoom) return waitMs !== undefined && waitMs < (need.waitedMs ?? 0) ? 2 : 0
+  return connectedCount > 0 ? 2 : 1
 }
 
 /** Subscriptions whose members are remembered. */
@@ -82,6 +87,11 @@ export class SharedPeers implements RemoteMembers {
 
   canTransfer(key: string, need: Need): boolean {
     return this.membersOf(key).some((members) => rankOf(members, need) > 0)
+  }
+
+  shortestWaitMs(key: string, need: Need): number {
+    const receivers = this.membersOf(key).filter((members) => rankOf(members, need) > 0)
+    return Math.min(...receivers.map(({ waitMs = 0 }) => waitMs))
   }
 
   fits(message: Message): boolean {

@@ -15,7 +15,14 @@ import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { LogHolder } from "@effectmq/messaging/log/MessageLog"
 import type { RetainedRange } from "@effectmq/messaging/retained/RetainedReplay"
 import type { SharedGroup } from "@effectmq/messaging/subscribers/SharedGroup"
-import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "@effectmq/messaging/subscribers/Subscriber"
+import type {
+  LogEntry,
+  Match,
+  MemberBacklog,
+  MessageGroup,
+  Subscriber,
+  Subscription
+} from "@effectmq/messaging/subscribers/Subscriber"
 import type { ProtocolVersion, Will } from "../../codec/Packets.js"
 import { Delivery, type Gate } from "./outbound/Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
@@ -113,9 +120,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     return this.outbound.capacity
   }
 
-  deliver(message: Message, match: Match): void {
+  deliver(message: Message, match: Match, wasReturned = false): void {
     // Its subscriptions may still be about to leave.
-    if (!this.ended && !this.isRevoked(message, match)) this.outbound.deliver(message, match)
+    if (!this.ended && !this.isRevoked(message, match)) this.outbound.deliver(message, match, wasReturned)
   }
 
   dropExpired(message: Message, { qos }: Match): void {
@@ -189,11 +196,15 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** An acknowledgement made room. */
   roomAgain(): void {
     this.outbound.pump()
-    if (this.groups !== undefined) for (const group of this.groups) group.pump()
+    if (this.groups !== undefined) for (const group of this.groups) group.progressed(this)
   }
 
-  returnWaiting(group: MessageGroup, countMax: number): number {
-    return returnWaiting(this.outbound, group, countMax)
+  backlogOf(group: MessageGroup): MemberBacklog | undefined {
+    return this.outbound.queue?.backlogOf(group, this.context.options)
+  }
+
+  returnWaiting(group: MessageGroup, countMax: number, beforeMs: number): number {
+    return returnWaiting(this.outbound, group, countMax, beforeMs)
   }
 
   // --- subscriptions

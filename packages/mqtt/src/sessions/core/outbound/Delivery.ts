@@ -53,6 +53,10 @@ export class Delivery {
     return this.message?.sizeBytes ?? 0
   }
 
+  get publishedAtMs(): number {
+    return this.message?.publishedAtMs ?? 0
+  }
+
   /** It waits: what the message came in is let go. */
   compact(): void {
     this.message = this.message?.compact()

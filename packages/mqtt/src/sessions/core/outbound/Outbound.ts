@@ -77,7 +77,7 @@ export class Outbound implements SlicedWork {
 
   // --- messages come in
 
-  deliver(message: Message, match: Match): void {
+  deliver(message: Message, match: Match, wasReturned = false): void {
     if (this.withholds(message, match.group)) return
     const qos = lower(message.qos, match.qos)
     // RETAIN as published only where the subscription asks for it [MQTT-3.3.1-12], [MQTT-3.3.1-13].
@@ -89,7 +89,7 @@ export class Outbound implements SlicedWork {
       else write(this.context, this.session, output, message, 0, 0, false, retain, match.subscriptionIds)
       return
     }
-    this.take(new Delivery(message, qos, retain, match.subscriptionIds, match.group, notStored, -1))
+    this.take(new Delivery(message, qos, retain, match.subscriptionIds, match.group, notStored, -1), wasReturned)
   }
 
   /** From the log by way of a shared group or the feed, which look at `capacity` first. */
@@ -109,12 +109,12 @@ export class Outbound implements SlicedWork {
     return this.checksEachMessage && group === undefined && this.output?.mayReceive?.(message.topic) === false
   }
 
-  private take(delivery: Delivery): void {
+  private take(delivery: Delivery, wasReturned = false): void {
     if (this.capacity > 0) this.send(delivery)
-    else this.enqueue(delivery)
+    else this.enqueue(delivery, wasReturned)
   }
 
-  private enqueue(delivery: Delivery): void {
+  private enqueue(delivery: Delivery, wasReturned: boolean): void {
     const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context.counters.totals))
     while (queue.isFull(this.context.options)) {
       const limit = queue.reachedLimit(this.context.options)
@@ -123,12 +123,13 @@ export class Outbound implements SlicedWork {
       this.settle(dropped)
       if (dropped === delivery) return
     }
-    queue.push(delivery)
+    if (wasReturned) queue.insertByAge(delivery)
+    else queue.push(delivery)
   }
 
   /** Takes out of the queue what `leaves`; the rest keeps its order. */
-  takeFromQueue(leaves: (delivery: Delivery) => boolean): Array<Delivery> {
-    const taken = this.queue?.takeOut(leaves) ?? []
+  takeFromQueue(leaves: (delivery: Delivery) => boolean, countMax = Number.POSITIVE_INFINITY): Array<Delivery> {
+    const taken = this.queue?.takeOut(leaves, countMax) ?? []
     if (this.queue?.size === 0) this.queue = undefined
     return taken
   }
