@@ -44,6 +44,12 @@ export class TenantMemory {
     return this.heavy.size > 0 && (this.bytesByTenant.get(tenant) ?? 0) < this.limits.lightTenant.bytesMax
   }
 
+  /** Takes the place of a survey while so much memory is free that no tenant can be heavy. */
+  clear(): void {
+    this.largest = undefined
+    this.heavy.clear()
+  }
+
   survey(isShort: boolean): void {
     const { heavy, limits } = this
     const bytesByTenant = new Map<string, number>()

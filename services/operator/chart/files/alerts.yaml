@@ -52,7 +52,7 @@ groups:
           summary: "{{ $labels.instance }} is running out of disk space: {{ $labels.name }}"
           action: Raise storage.size, shorten the retention of large topics, or delete one. Publishers are stopped at the reserve.
       - alert: EffectMQOverloaded
-        expr: effectmq_alarm_active{job=~"effectmq.*",name=~"event-loop-slow|storage-slow|memory-high"} > 0
+        expr: effectmq_alarm_active{job=~"effectmq.*",name=~"event-loop-slow|storage-slow|memory-high|memory-tenant-high"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:

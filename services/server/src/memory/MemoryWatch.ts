@@ -51,7 +51,7 @@ export class MemoryWatch {
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
-  private tenantsSurveyedAtMs = Number.NEGATIVE_INFINITY
+  private nextTenantSurveyMs = Number.NEGATIVE_INFINITY
   private lacksFailoverRoom = false
   private spareBytes = Number.POSITIVE_INFINITY
   private refilledAtMs = Number.NEGATIVE_INFINITY
@@ -150,13 +150,17 @@ export class MemoryWatch {
     })
     takeThreadSharesFrom(budget)
     // A survey visits every tenant, so a node with much free memory makes none.
-    const mayBeCrowded = usedBytes >= budget.of.tenants.bytesMax / 2 || isHeapFull || budget.tenants.largest !== undefined
-    if (mayBeCrowded && beganMs - this.tenantsSurveyedAtMs >= tenantSurveyMs) {
-      this.tenantsSurveyedAtMs = beganMs
-      budget.tenants.survey(stage >= memoryStage.reclaiming)
-    }
+    if (usedBytes < budget.of.tenants.bytesMax / 2 && !isHeapFull) budget.tenants.clear()
+    else if (beganMs >= this.nextTenantSurveyMs) this.surveyTenants()
     // A small message can take a hundred times its size.
     afterAllocating(Math.max(64 * 1024, (pressure.markBytes - usedBytes) / 256), this.check)
+  }
+
+  /** With thousands of tenants, the surveys take at most a fiftieth of the time. */
+  private surveyTenants(): void {
+    const beganMs = this.probe.nowMs()
+    this.budget.tenants.survey(this.pressure.stage >= memoryStage.reclaiming)
+    this.nextTenantSurveyMs = beganMs + Math.max(tenantSurveyMs, 50 * (this.probe.nowMs() - beganMs))
   }
 
   private readonly check = (): void => {
