@@ -61,9 +61,9 @@ describe("calls", () => {
     expect(importsOf(bare, /^$/, "write node:<name>")).toEqual([])
   })
 
-  it("process only in services, where simulations take its place, and for the TCP handles, the account of a caller and the heap's limit", () => {
+  it("process only in services, where simulations take its place, and for the TCP handles, the account of a caller and the limits of memory", () => {
     const among = product.filter(
-      (source) => !/^(services|packages\/testing)\/|\/(TcpHandles|testedHandles|ClientAccount|HeapWatch)\.ts$/.test(source.path)
+      (source) => !/^(services|packages\/testing)\/|\/(TcpHandles|testedHandles|ClientAccount|HeapWatch|machineBytes)\.ts$/.test(source.path)
     )
     const pattern = /(?<![.\w$])process\s*(\.|\[)/g
     expect(callsOf(among, pattern, "process belongs to services; take it as configuration or a port")).toEqual([])
