@@ -211,9 +211,10 @@ export const bundle = async () => {
   const options = commonOptions()
   const { metafile } = await build({
     ...options,
+    external: [...options.external, "effectmq/server/Testing"],
     plugins: [...options.plugins, lateModules],
     entryPoints: [
-      { in: "services/server/dist/Testing.js", out: "testing" },
+      { in: ".ci/packaged/testing.mjs", out: "testing" },
       { in: "packages/export/dist/encoderThread.js", out: "encoderThread" },
       { in: "packages/raft/dist/stores/sqlite/pageCheckThread.js", out: "pageCheckThread" },
       { in: "packages/registry/dist/inspection/inspectorThread.js", out: "inspectorThread" },

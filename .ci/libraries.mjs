@@ -41,6 +41,9 @@ const wasmBesideBundle = {
     }))
 }
 
+/** With `--parts`, the command must share Effect and its chunks with the libraries that the user's module imports. */
+const command = { in: "services/cli/dist/main.js", out: "chunks/command" }
+
 const checkWorker = { in: "packages/testing/dist/scenarios/checkWorker.js", out: "chunks/checkWorker" }
 
 /** The simulator's worker must share its chunks with the libraries that an application imports. */
@@ -66,7 +69,7 @@ export const bundleLibraries = async (dist) => {
   const common = commonOptions()
   const { metafile, outputFiles } = await require("esbuild").build({
     ...common,
-    entryPoints: [...modules.map(entryPointOf), checkWorker],
+    entryPoints: [...modules.map(entryPointOf), checkWorker, command],
     outdir: join(dist, "lib"),
     chunkNames: "chunks/[hash]",
     write: false,

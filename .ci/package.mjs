@@ -8,7 +8,7 @@
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
- *     dist/lib/          the libraries, the client and the simulator
+ *     dist/lib/          the libraries, the client, the simulator, and the command for `--parts`
  *     dist/types/        their declarations
  *     dist/requireNode.js   the command's check of Node's version
  *     dist/requireEffect.js   the libraries' check of the project's Effect version
@@ -28,8 +28,11 @@ const entry = `#!/usr/bin/env node
 import "./requireNode.js"
 import process from "node:process"
 
+// The bundle contains its own Effect, which a user's parts cannot import.
+const hasParts = "EFFECTMQ_PARTS" in process.env || process.argv.some((word) => /^--parts(=|$)/.test(word))
+
 if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === "broker") {
-  await import("./bundle/main.js")
+  await import(hasParts ? "./lib/chunks/command.js" : "./bundle/main.js")
 }
 `
 

@@ -15,7 +15,9 @@ const node = Presets.server({
     "mqtt.tcp.port": port(1883),
     "mqtt.ws.port": port(8083),
     "kafka.tcp.port": port(9092),
-    "amqp.tcp.port": port(5672)
+    "amqp.tcp.port": port(5672),
+    "amqp.http.port": port(15672),
+    "registry.http.port": port(8081)
   }
 })
 

@@ -31,7 +31,7 @@ export const npm = (folder: string, ...args: ReadonlyArray<string>): Promise<str
   })
 
 export const pnpm = (folder: string, ...args: ReadonlyArray<string>): Promise<string> =>
-  npm(folder, "exec", "--yes", "--call", ["pnpm", ...args].join(" "), "--package", "pnpm@10.18.0")
+  npm(folder, "exec", "--yes", "--call", ["pnpm", ...args].join(" "), "--package", "pnpm@12.32.0")
 
 /** False, and said, where no registry answers. */
 export const hasRegistry = (): boolean => {

@@ -11,6 +11,7 @@ import { freePort } from "../support/BrokerProcess.js"
 import { byAmqp, byEveryProtocol, byKafka } from "../support/EveryProtocol.js"
 import { Tool } from "../support/Tool.js"
 import { checkClusterWorkers } from "./checkClusterWorkers.js"
+import { checkDeviceRegistry } from "./checkDeviceRegistry.js"
 import { hasRegistry, npm, Project, root } from "./Project.js"
 
 const alice = { username: "alice", password: "sesame" }
@@ -131,6 +132,10 @@ NodeRuntime.runMain(Presets.server({ settings: { "data.dir": "./list-data" }, en
 
   it("the workers share a port, and keep a session when one is killed", { timeout: 600_000 }, () =>
     checkClusterWorkers(project.folder)
+  )
+
+  it("the device registry passes its tests, and runs in several processes and on three nodes", { timeout: 900_000 }, () =>
+    checkDeviceRegistry(project.folder)
   )
 
   it("the engine passes the suite, and stores a topic in the server", async () => {

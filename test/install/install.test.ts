@@ -13,6 +13,7 @@ import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
 import { checkBesideOtherEffect } from "./checkBesideOtherEffect.js"
 import { bundlerPackages, checkBundlers } from "./checkBundlers.js"
+import { checkDeviceRegistry, checkReadme } from "./checkDeviceRegistry.js"
 import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
@@ -69,6 +70,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     it("has every promised path and licence", async () => {
       await checkPromisedPaths(installed)
       checkNotices(installed)
+      checkReadme(installed.folder)
     })
   })
 
@@ -92,12 +94,17 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     await checkBesideOtherEffect(project)
   })
 
-  it.runIf(isFull)("with pnpm, the tarball delivers, runs the manual and has every promised path", async () => {
-    await pnpm(project.folder, "add", tarball("effectmq"), ...toolsOfManual)
-    expect(await project.serves()).toBe("hello")
-    await checkManual(project)
-    await checkPromisedPaths(project)
-  })
+  it.runIf(isFull)(
+    "with pnpm, the tarball delivers, runs the manual and has every promised path",
+    { timeout: 900_000 },
+    async () => {
+      await pnpm(project.folder, "add", tarball("effectmq"), ...toolsOfManual, "mqtt@5")
+      expect(await project.serves()).toBe("hello")
+      await checkManual(project)
+      await checkPromisedPaths(project)
+      await checkDeviceRegistry(project.folder)
+    }
+  )
 
   it.runIf(isFull)(
     "the steps of the Dockerfile make a container's files, in which the broker starts and is healthy",

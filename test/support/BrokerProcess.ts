@@ -61,7 +61,7 @@ const lanes = 4
 const lane = Number(process.env.VITEST_POOL_ID ?? 0) % lanes
 const portsGiven = new Set<number>()
 
-const isFree = (port: number): Promise<boolean> =>
+export const isFree = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const server = createServer().on("error", () => resolve(false))
     server.listen(port, "0.0.0.0", () => server.close(() => resolve(true)))

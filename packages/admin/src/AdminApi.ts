@@ -2,6 +2,7 @@
  * Everything below `/api/v1`, one resource per file.
  */
 import * as HttpRouter from "effect/http/HttpRouter"
+import { explainNotFound, withPartWarnings } from "./http/composedServer.js"
 import { dispatch, type Responder, wrapHandlers } from "./http/dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -160,7 +161,10 @@ const confirmed = <E, R>(app: Responder<E, R>) =>
   })
 
 // A client id or topic in a path is as long as its name may be.
-const appOf = (api: Api) => confirmed(dispatch(allowed(api), { prefix, parameterLengthMax: headerBytesMax }))
+const appOf = (api: Api) =>
+  confirmed(withPartWarnings(dispatch(allowed(api), { prefix, parameterLengthMax: headerBytesMax }))).pipe(
+    Effect.catchTag("RouteNotFound", (error) => Effect.fail(explainNotFound(api.routes, error)))
+  )
 
 type Request = HttpServerRequest.HttpServerRequest
 type Needs = Exclude<Effect.Services<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>

@@ -17,6 +17,8 @@ export interface NodeStateService {
   startMs: number
   /** As it is now: the first user changes it. */
   authentication: () => AuthenticationMode
+  /** The names of the services that a user's own parts provide, such as `Authenticator`. */
+  replacedParts?: ReadonlyArray<string> | undefined
   /** Each says why the node cannot do its work although it runs; undefined while it can. */
   readonly faults: Array<() => string | undefined>
   /** What the node lacks although it is sound itself, so that a restart would not help. It is unready only if `faults` has this too. */

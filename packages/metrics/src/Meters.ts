@@ -1,6 +1,8 @@
 /**
  * The port of measurement. Hot code adds to plain numbers; exporters read them at scrape time.
  *
+ * A metric whose name does not begin with `effectmq_` belongs to the user. Its mistakes never throw: the series is omitted with a warning.
+ *
  * Label values come from bounded sets named in code, never from clients; `gauges` is for the few that cannot.
  */
 import * as Context from "effect/Context"
@@ -29,7 +31,7 @@ export interface LabelledValue {
 }
 
 export interface MetersService {
-  /** The same name and labels give the same counter. Names begin with `effectmq_` and end in `_total`. */
+  /** The same name and labels give the same counter. The broker's own names begin with `effectmq_`, and those of its counters end in `_total`. */
   counter(name: string, help: string, labels?: Labels): Counter
   /** A counter that is kept elsewhere and read at scrape time; registering the name and labels again replaces the reader. */
   observableCounter(name: string, help: string, read: () => number, labels?: Labels): void

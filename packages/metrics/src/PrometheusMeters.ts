@@ -15,7 +15,7 @@ import { MetricsExporter } from "./MetricsExporter.js"
 const tooManySeries = "some series of a metric are omitted: see metrics.seriesPerNameMax"
 
 export interface PrometheusMetersOptions {
-  /** The maximum number of series (label combinations) of one metric. Further values of `gauges` are omitted with a warning, and any other excess throws. */
+  /** The maximum number of series (label combinations) of one metric. Further values of `gauges` and of a user's metric are omitted with a warning, and any other excess throws. */
   readonly seriesPerNameMax?: number
   /** Labels added to every value at scrape, for instance the node's number. */
   readonly defaultLabels?: Readonly<Record<string, string>>
@@ -83,10 +83,10 @@ class FamilyCollector {
   }
 }
 
-/** Meters with an exporter in the text format of Prometheus. */
+/** Meters with an exporter in the text format of Prometheus. The exporter adds the program's own metrics of Effect's module `Metric`. */
 export const layer = (options: PrometheusMetersOptions = {}): Layer.Layer<Meters | MetricsExporter> =>
   Layer.effectContext(
-    Effect.sync(() => {
+    Effect.map(Effect.context<never>(), (context) => {
       const registry = new PromClient.Registry()
       if (options.defaultLabels !== undefined) registry.setDefaultLabels(options.defaultLabels)
       const table = new MeterTable(options.seriesPerNameMax ?? seriesPerNameMaxDefault, (family) => {
@@ -99,14 +99,22 @@ export const layer = (options: PrometheusMetersOptions = {}): Layer.Layer<Meters
         warnedCount += names.length
         return names.length === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(tooManySeries), { names: names.join() })
       })
+      let omittedCount = 0
+      const warnOfOmissions = Effect.suspend(() => {
+        const omissions = [...table.omissionsByName].slice(omittedCount)
+        omittedCount += omissions.length
+        return Effect.forEach(omissions, ([name, reason]) =>
+          Effect.logWarning(`a series of the metric ${name} is omitted: ${reason}`)
+        )
+      })
+      const text = Effect.promise(async () => {
+        const { effectMetricsText } = await import("./core/effectMetrics.js")
+        return (await registry.metrics()) + effectMetricsText(context, table)
+      })
       return Context.make(Meters, table).pipe(
         Context.add(MetricsExporter, {
           contentType: registry.contentType,
-          scrape: () =>
-            Effect.tap(
-              Effect.promise(() => registry.metrics()),
-              warnOfCuts
-            )
+          scrape: () => Effect.tap(text, Effect.andThen(warnOfCuts, warnOfOmissions))
         })
       )
     })

@@ -126,7 +126,7 @@ describe("MeterTable", () => {
     expect(() => table.counter("effectmq_h_seconds_total", "", {})).toThrow("help")
     expect(() => table.gauge("effectmq_h_seconds", "H.", () => 0)).toThrow("histogram")
     expect(() => table.counter("effectmq_a_total", "A.", { y: "1" })).toThrow("labels")
-    expect(() => table.counter("other_total", "A.")).toThrow("effectmq_")
+    expect(() => table.counter("effectmq_Other_total", "A.")).toThrow("lower-case")
     expect(() => table.gauge("effectmq_b", "B.", () => 0, { le: "1" })).toThrow("label name")
     expect(() => table.histogram("effectmq_h_seconds", "H.", [2])).toThrow("buckets")
     expect(() => table.histogram("effectmq_i_seconds", "I.", [])).toThrow("buckets")

@@ -3,6 +3,7 @@
  */
 import { define } from "@effectmq/admin/Protocol"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import { GivenTime } from "@effectmq/runtime/clock/GivenTime"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -35,11 +36,13 @@ export const registration = define({
   subscriptions: "joins",
   start: (live, listeners) =>
     Effect.gen(function* () {
+      const time = yield* GivenTime
       const context = yield* MqttServer.layerStrict({
+        ...(time && { time }),
         mqtt: live.map(mqttOptions),
         listeners: listeners.filter((one) => one.kind !== "quic"),
         quicListeners: listeners.filter((one) => one.kind === "quic")
-      }).pipe(Layer.provide(SessionStore.layer(live.map(sessionStoreOptions))), Layer.build)
+      }).pipe(Layer.provide(SessionStore.layer(live.map(sessionStoreOptions), time)), Layer.build)
       const server = Context.get(context, MqttServer.MqttServer)
       const balancer = (yield* ClusterContext).groups?.balancer
       if (balancer !== undefined && server.listeners.length > 0)

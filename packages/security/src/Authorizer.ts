@@ -7,6 +7,8 @@ import * as Context from "effect/Context"
 import type { Principal } from "./Authenticator.js"
 import type { FollowRights } from "./core/RightsChange.js"
 
+export type { FollowRights, RightsChange } from "./core/RightsChange.js"
+
 export interface Subject {
   readonly principal: Principal
   readonly clientId: string
@@ -153,7 +155,10 @@ export interface AuthorizerService {
   trial?(subject: Subject, denied: (denial: Denial) => void): Permissions
   /** If the principal's user has been deleted, the permissions of the users that may have taken its place. Absent: there are none. */
   readonly successors?: ((principal: Principal) => ReadonlyArray<Permissions>) | undefined
-  /** Reports the clients whose permissions may have changed. */
+  /**
+   * Reports the clients whose permissions may have changed. The broker then checks their subscriptions and consumers again. Without this
+   * member, a client keeps receiving what it has subscribed to.
+   */
   readonly onChange?: FollowRights
 }
 

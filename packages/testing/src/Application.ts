@@ -12,7 +12,7 @@ export type Variables = Readonly<Record<string, string | undefined>>
 
 /** A program as `node FILE` would run it. Each start loads all its modules anew. As a job, it has finished when it exits with the code 0. */
 export interface EntryFile {
-  /** A JavaScript file, in ESM or CommonJS. A relative path starts at the working directory. */
+  /** A JavaScript or TypeScript file, in ESM or CommonJS. A relative path starts at the working directory. */
   readonly entry: string | URL
   /** These variables override the application's `env`. */
   readonly env?: Variables

@@ -58,6 +58,18 @@ it.each<readonly [string, Files]>([
     }
   ],
   [
+    "TypeScript",
+    {
+      "main.ts": `import type { Absent } from "./absent.ts"
+      import { twice, type Count } from "./twice.mts"; import old from "./old.cts"
+      const count: Count = twice<Absent>(old.one)
+      console.log(count, new Error().stack!.match(/main.ts:\\d+/)![0])`,
+      "twice.mts": "export type Count = number; export const twice = <A>(value: number): Count => 2 * value",
+      "old.cts": "const one: number = 1; module.exports = { one }",
+      "package.json": '{ "type": "module" }'
+    }
+  ],
+  [
     "cycles and top-level await",
     {
       "main.mjs": `import "./slow.mjs"; import "./cycle.mjs"
@@ -135,7 +147,8 @@ it.each([
 
 it("explains why a file cannot be loaded", () => {
   expect(problemOfEntry({ entry: "absent.js" })).toMatch(/Cannot find module .*absent\.js/)
-  expect(problemOfEntry({ entry: written({ "main.ts": "" }) })).toContain("name its compiled entry file")
+  expect(problemOfEntry({ entry: written({ "main.tsx": "" }) })).toContain("name its compiled entry file")
+  expect(problemOfEntry({ entry: written({ "main.ts": "enum Colour { red }" }) })).toMatch(/main\.ts: .*enum/)
   expect(problemOfEntry({ entry: written({ "main.mjs": "\nlet let" }) })).toMatch(/main\.mjs: .*\(2:4\)/)
 })
 

@@ -13,5 +13,8 @@ export const consentRequired = "ConsentRequired"
 /** Ends the message of that refusal. A client that asks its user leaves it out. */
 export const consentAdvice = "\nTo accept this, repeat the request with ?loss=accept."
 
+/** Header of an answer about data that a replaced part of the broker may ignore. */
+export const warningHeader = "effectmq-warning"
+
 /** Header of an answer that no majority of the cluster confirmed: why. */
 export const staleHeader = "effectmq-stale"

@@ -32,6 +32,8 @@ export const Status = Schema.Struct({
   startMs: Schema.Number,
   dataDir: Schema.String,
   authentication: AuthenticationMode,
+  /** The services that a user's own parts provide, such as `Authenticator`. Absent if there are none. */
+  replacedParts: Schema.optional(Schema.Array(Schema.String)),
   /** Of all tenants; absent where the node's release does not say it. */
   users: Schema.optional(Schema.Int),
   listeners: Schema.Array(ListenerAddress),

@@ -45,12 +45,15 @@ const keyByEnvironmentName: ReadonlyMap<string, KeyName> = new Map(keyNames.map(
 /** Variables with our prefix that are no configuration keys: the command line reads them. */
 export const reservedEnvironmentNames: Readonly<Record<string, string>> = {
   EFFECTMQ_CONFIG: "path of the configuration file, where `--config` is not given",
+  EFFECTMQ_PARTS: "path of the module with your own parts, where `--parts` is not given",
   EFFECTMQ_ADMIN_URL: "admin API URL for the command line, such as http://127.0.0.1:9644",
   EFFECTMQ_ADMIN_PASSWORD: "password of the user that `effectmq mcp --user` signs in as",
   EFFECTMQ_MQTT_URL: "broker URL for `effectmq pub` and `effectmq sub`, such as mqtt://127.0.0.1:1883"
 }
 
 export interface SettingsInput {
+  /** The settings in the module of `--parts`. The file overrides them. */
+  readonly parts?: { readonly path: string; readonly content: unknown } | undefined
   /** The parsed configuration file. */
   readonly file?: { readonly path: string; readonly content: unknown } | undefined
   readonly environment?: Environment | undefined
@@ -204,7 +207,7 @@ export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigErr
   // A wrong value is reported even where a stronger source hides it.
   const layers = [
     fromOtel(input.environment ?? {}),
-    input.file === undefined ? new Map<string, Given>() : fromFile(input.file.path, input.file.content, problems),
+    ...[input.parts, input.file].flatMap((file) => (file === undefined ? [] : [fromFile(file.path, file.content, problems)])),
     fromEnvironment(input.environment ?? {}, problems),
     fromFlags(input.flags ?? [], problems)
   ]

@@ -29,6 +29,9 @@ if (!existsSync(from("../dist/main.js"))) {
   process.exit(1)
 }
 
+/** The bundle contains its own Effect, which a user's parts cannot import. */
+const hasParts = "EFFECTMQ_PARTS" in process.env || process.argv.some((word) => /^--parts(=|$)/.test(word))
+
 if (process.argv[2] !== "start" || (await import("../dist/launcher/launcher.js")).launch() === "broker") {
-  await import(bundleIsFresh() ? bundle.href : "../dist/main.js")
+  await import(!hasParts && bundleIsFresh() ? bundle.href : "../dist/main.js")
 }

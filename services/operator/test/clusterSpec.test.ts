@@ -58,6 +58,13 @@ describe("settings", () => {
     expect(running({ config, env }).conditionOf("Ready")?.status).toBe("True")
   })
 
+  it("may name a module of the user's own parts", () => {
+    const variable = { name: "EFFECTMQ_PARTS", value: "/opt/effectmq/parts/parts.ts" }
+    const world = running({ env: [variable] })
+    expect(world.conditionOf("Ready")?.status).toBe("True")
+    expect(brokerOf(world).env).toContainEqual(variable)
+  })
+
   it("may name variables that come from Secrets", () => {
     const config = { "log.level": "${LEVEL}" }
     expect(running({ config }).conditionOf("Refused")?.reason).toBe("InvalidSetting")

@@ -70,8 +70,11 @@ export const bannerLines = (
   if (admin !== undefined) rows.push(["Dashboard", `http://${reachable(admin.host)}:${admin.port}`])
   if (hasSomeRoles(settings)) rows.push(["Roles", rolesOf(settings).join(", ")])
   rows.push(["Data", resolve(settings["data.dir"])])
-  if (settings["node.roles"].includes("broker"))
-    rows.push(["Who may connect", `${authenticationLine[authentication]}${certificates}${token}${ldap}${http}`])
+  const hasOwnLogins = authentication !== "open" && state.replacedParts?.includes("Authenticator") === true
+  const who = hasOwnLogins
+    ? "clients that your authenticator accepts"
+    : `${authenticationLine[authentication]}${certificates}${token}${ldap}${http}`
+  if (settings["node.roles"].includes("broker")) rows.push(["Who may connect", who])
   const width = Math.max(...rows.map(([name]) => name.length))
   const lines = [
     `EffectMQ ${version} serves (node ${settings["node.id"]}, ready after ${state.startMs} ms)`,

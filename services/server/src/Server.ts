@@ -32,6 +32,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
+import { GivenTime } from "@effectmq/runtime/clock/GivenTime"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
@@ -50,6 +51,7 @@ import { connectionsPossible, withRoom } from "./settings/ConnectionRoom.js"
 import * as Encryption from "./storage/Encryption.js"
 import { afterTurn } from "./lifecycle/afterTurn.js"
 import { checkedReplacements } from "./lifecycle/checkedReplacements.js"
+import { noteReplacedParts } from "./lifecycle/noteReplacedParts.js"
 import { connectionLimits } from "./settings/connectionLimits.js"
 import { diskReserve, watchDiskReserve } from "./storage/diskReserve.js"
 import { flappingDetector } from "./security/flappingDetector.js"
@@ -185,7 +187,7 @@ const roles = (
   const access = afterTurn(
     Layer.provideMerge(
       Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains),
-      checkedReplacements(replaced, flappingDetector(live))
+      checkedReplacements(Layer.tap(replaced, noteReplacedParts), flappingDetector(live))
     )
   ).pipe(Layer.provideMerge(afterTurn(Security.layer(live))))
   // The shard groups of this node, and the shards in them.
@@ -203,7 +205,9 @@ const roles = (
       ])
     ),
     Layer.provideMerge(afterTurn(Layer.provideMerge(Rules.layer, NodePublisher.layer))),
-    Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
+    Layer.provideMerge(
+      afterTurn(Layer.unwrap(Effect.map(GivenTime, (time) => Messaging.layer(live.map(messagingOptions), time))))
+    ),
     Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)))
   )
   // Alarms and background work.

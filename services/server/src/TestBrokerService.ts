@@ -3,6 +3,11 @@
  */
 
 export interface TestBrokerOptions {
+  /**
+   * Your own parts: the options of `Presets.server`, as the module of `effectmq start --parts` exports them. The test broker is then the
+   * whole server, in a temporary directory, and serves Kafka and AMQP unless you turn them off.
+   */
+  readonly parts?: object
   /** The MQTT port on 127.0.0.1. By default, the system chooses a free port. */
   readonly port?: number
   /** Passwords by user name. By default, every client may connect. */
@@ -39,6 +44,10 @@ export interface TestBrokerService {
   readonly kafka: string
   /** For AMQP clients, for instance `amqp://127.0.0.1:49154`; empty where they are not served. */
   readonly amqpUrl: string
+  /** The admin API and `/metrics`, for instance `http://127.0.0.1:49155`. It is empty unless the test broker is the whole server. */
+  readonly adminUrl: string
+  /** The token of that API. */
+  readonly adminToken: string
   /**
    * The messages published over MQTT and to `amq.topic`, oldest first, optionally only those that match a filter. The newest 100,000 are
    * kept.

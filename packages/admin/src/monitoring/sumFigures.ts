@@ -13,7 +13,7 @@ const isLargest = (name: string): boolean =>
 const nameOf = (series: string): string => series.slice(0, series.includes("{") ? series.indexOf("{") : undefined)
 
 const both = (series: string, left: number, right: number, isCounted: boolean): number =>
-  !isCounted && isLargest(nameOf(series)) ? Math.max(left, right) : left + right
+  (!isCounted && isLargest(nameOf(series))) || /[{,]quantile="/.test(series) ? Math.max(left, right) : left + right
 
 interface Family {
   readonly comments: Array<string>

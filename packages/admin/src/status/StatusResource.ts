@@ -31,6 +31,7 @@ export const status = Effect.gen(function* () {
     startMs: state.startMs,
     dataDir: resolve(settings["data.dir"]),
     authentication: state.authentication(),
+    ...(state.replacedParts && { replacedParts: state.replacedParts }),
     users: (yield* Metadata).image().usersByName.size,
     listeners: state.listeners,
     residentMemoryBytes: memoryUsage.rss(),

@@ -4,6 +4,8 @@
  * Invariants, asserted because breaking one is a bug of the caller: a name has one kind, one help text's worth of meaning,
  * one set of label names and one list of buckets; a family has at most `seriesPerNameMax` series, so that a label value that
  * comes from clients fails in the first test that tries it and not in a Prometheus server that runs out of memory.
+ *
+ * A user's metric, whose name lacks the prefix, is often registered while a message is handled. If it breaks an invariant, it is only omitted.
  */
 import type { Counter, Histogram, HistogramSummary, LabelledValue, Labels, MetersService } from "../Meters.js"
 
@@ -72,12 +74,15 @@ export class BucketHistogram implements Histogram {
   }
 }
 
-const assert = (condition: boolean, message: () => string): void => {
-  if (!condition) throw new Error(`metrics: ${message()}`)
-}
+const omissionsMax = 100
+
+const isOwn = (name: string): boolean => name.startsWith("effectmq_")
+
+/** As Effect does for its metrics, `orders.seen` becomes `orders_seen`. */
+const exportedName = (name: string): string => (isOwn(name) ? name : name.replace(/[^\w:]|^(?=\d|$)/g, "_"))
 
 const namePattern = /^effectmq_[a-z0-9]+(_[a-z0-9]+)*$/
-const labelNamePattern = /^[a-z][a-z0-9_]*$/
+const labelNamePattern = /^[a-zA-Z][a-zA-Z0-9_]*$/
 /** Names of labels that the exposition format writes itself. */
 const reservedLabelNames: ReadonlySet<string> = new Set(["le"])
 
@@ -87,13 +92,15 @@ const escapeLabelValue = (value: string): string => value.replace(/\\/g, "\\\\")
 const labelsToString = (labels: Labels): string => {
   const names = Object.keys(labels).sort()
   if (names.length === 0) return ""
-  return `{${names.map((name) => `${name}="${escapeLabelValue(labels[name] as string)}"`).join(",")}}`
+  return `{${names.map((name) => `${name}="${escapeLabelValue(String(labels[name]))}"`).join(",")}}`
 }
 
 export class MeterTable implements MetersService {
   readonly familiesByName = new Map<string, Family>()
-  /** The names of the `gauges` that have had more values than `seriesPerNameMax`. */
+  /** The names of the metrics that have had more values than `seriesPerNameMax`. */
   readonly cutNames = new Set<string>()
+  /** The first reason for which a series of a user's metric has been omitted. */
+  readonly omissionsByName = new Map<string, string>()
 
   /**
    * @param onFamily called once per new family, so that an exporter can register it
@@ -104,8 +111,8 @@ export class MeterTable implements MetersService {
   ) {}
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
-    assert(name.endsWith("_total"), () => `the name of counter ${name} has to end in _total`)
     const family = this.family("counter", name, help, labels, [])
+    if (family === undefined) return { value: 0 }
     const key = labelsToString(labels)
     const known = family.seriesByLabels.get(key)
     if (known !== undefined) return (known as CounterSeries).counter
@@ -115,17 +122,17 @@ export class MeterTable implements MetersService {
   }
 
   observableCounter(name: string, help: string, read: () => number, labels: Labels = {}): void {
-    assert(name.endsWith("_total"), () => `the name of counter ${name} has to end in _total`)
     this.observe("observable counter", name, help, read, labels)
   }
 
   gauge(name: string, help: string, read: () => number, labels: Labels = {}): void {
-    assert(!name.endsWith("_total"), () => `gauge ${name} is named like a counter`)
     this.observe("gauge", name, help, read, labels)
   }
 
   gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void {
-    this.family("gauge", name, help, {}, []).readAll = () => {
+    const family = this.family("gauge", name, help, {}, [])
+    if (family === undefined) return
+    family.readAll = () => {
       try {
         const values = read()
         if (values.length > this.seriesPerNameMax) this.cutNames.add(name)
@@ -138,6 +145,7 @@ export class MeterTable implements MetersService {
 
   histogram(name: string, help: string, buckets: ReadonlyArray<number>, labels: Labels = {}): Histogram {
     const family = this.family("histogram", name, help, labels, buckets)
+    if (family === undefined) return new BucketHistogram([])
     const key = labelsToString(labels)
     const known = family.seriesByLabels.get(key)
     if (known !== undefined) return (known as HistogramSeries).histogram
@@ -179,8 +187,13 @@ export class MeterTable implements MetersService {
     return series?.kind === "histogram" ? { count: series.histogram.count, sum: series.histogram.sum } : undefined
   }
 
+  omit(name: string, reason: string): void {
+    if (!this.omissionsByName.has(name) && this.omissionsByName.size < omissionsMax) this.omissionsByName.set(name, reason)
+  }
+
   private observe(kind: "observable counter" | "gauge", name: string, help: string, read: () => number, labels: Labels): void {
     const family = this.family(kind, name, help, labels, [])
+    if (family === undefined) return
     const key = labelsToString(labels)
     const known = family.seriesByLabels.get(key)
     if (known === undefined) this.add(family, key, { kind, labels, read })
@@ -188,42 +201,76 @@ export class MeterTable implements MetersService {
   }
 
   private series(name: string, labels: Labels): Series | undefined {
-    return this.familiesByName.get(name)?.seriesByLabels.get(labelsToString(labels))
+    return this.familiesByName.get(exportedName(name))?.seriesByLabels.get(labelsToString(labels))
   }
 
-  private family(kind: Series["kind"], name: string, help: string, labels: Labels, buckets: ReadonlyArray<number>): Family {
+  /** Undefined if a user's metric is omitted. */
+  private family(
+    kind: Series["kind"],
+    given: string,
+    help: string,
+    labels: Labels,
+    buckets: ReadonlyArray<number>
+  ): Family | undefined {
+    const name = exportedName(given)
     const labelNames = Object.keys(labels).sort()
     const known = this.familiesByName.get(name)
-    if (known !== undefined) {
-      assert(known.kind === kind, () => `${name} is a ${known.kind}, not a ${kind}`)
-      assert(sameItems(known.labelNames, labelNames), () => `${name} has the labels ${known.labelNames}, not ${labelNames}`)
-      assert(sameItems(known.buckets, buckets), () => `${name} has other buckets`)
-      return known
+    const problem =
+      namingProblem(kind, name, known) ??
+      (known === undefined
+        ? definitionProblem(kind, name, help, labelNames, buckets)
+        : conflictWith(known, kind, labelNames, buckets))
+    if (problem !== undefined) {
+      if (isOwn(name)) throw new Error(`metrics: ${problem}`)
+      return void this.omit(name, problem)
     }
-    assert(namePattern.test(name), () => `${name} is no metric name: effectmq_, then lower-case words joined by _`)
-    assert(help.length > 0, () => `${name} needs a help text`)
-    for (const label of labelNames) {
-      assert(labelNamePattern.test(label) && !reservedLabelNames.has(label), () => `${label} of ${name} is no label name`)
-    }
-    if (kind === "histogram") {
-      assert(buckets.length > 0, () => `histogram ${name} needs buckets`)
-      for (let i = 1; i < buckets.length; i++) {
-        assert((buckets[i - 1] as number) < (buckets[i] as number), () => `the buckets of ${name} do not ascend`)
-      }
-    }
+    if (known !== undefined) return known
     const family: Family = { name, help, kind, labelNames, buckets: [...buckets], seriesByLabels: new Map() }
     this.familiesByName.set(name, family)
     this.onFamily(family)
     return family
   }
 
-  private add(family: Family, key: string, series: Series): void {
-    assert(
-      family.seriesByLabels.size < this.seriesPerNameMax,
-      () => `${family.name} would have more than ${this.seriesPerNameMax} series: ${key}`
-    )
-    family.seriesByLabels.set(key, series)
+  private add({ name, seriesByLabels }: Family, key: string, series: Series): void {
+    if (seriesByLabels.size < this.seriesPerNameMax) seriesByLabels.set(key, series)
+    else if (isOwn(name)) throw new Error(`metrics: ${name} would have more than ${this.seriesPerNameMax} series: ${key}`)
+    else this.cutNames.add(name)
   }
+}
+
+/** The conventions for the broker's own names. */
+const namingProblem = (kind: Series["kind"], name: string, known: Family | undefined): string | undefined => {
+  if (!isOwn(name)) return undefined
+  if (kind === "gauge" && name.endsWith("_total")) return `gauge ${name} is named like a counter`
+  if (kind.endsWith("counter") && !name.endsWith("_total")) return `the name of counter ${name} has to end in _total`
+  if (known === undefined && !namePattern.test(name))
+    return `${name} is no metric name: effectmq_, then lower-case words joined by _`
+  return undefined
+}
+
+const definitionProblem = (
+  kind: Series["kind"],
+  name: string,
+  help: string,
+  labelNames: ReadonlyArray<string>,
+  buckets: ReadonlyArray<number>
+): string | undefined => {
+  if (help.length === 0 && isOwn(name)) return `${name} needs a help text`
+  const wrongLabel = labelNames.find((label) => !labelNamePattern.test(label) || reservedLabelNames.has(label))
+  if (wrongLabel !== undefined) return `${wrongLabel} of ${name} is no label name`
+  if (kind === "histogram" && buckets.length === 0) return `histogram ${name} needs buckets`
+  return buckets.every((bound, at) => at === 0 || buckets[at - 1] < bound) ? undefined : `the buckets of ${name} do not ascend`
+}
+
+const conflictWith = (
+  known: Family,
+  kind: Series["kind"],
+  labelNames: ReadonlyArray<string>,
+  buckets: ReadonlyArray<number>
+): string | undefined => {
+  if (known.kind !== kind) return `${known.name} is a ${known.kind}, not a ${kind}`
+  if (!sameItems(known.labelNames, labelNames)) return `${known.name} has the labels ${known.labelNames}, not ${labelNames}`
+  return sameItems(known.buckets, buckets) ? undefined : `${known.name} has other buckets`
 }
 
 /** The current value; NaN where the reader throws, so that one broken reader does not hide every other value. */

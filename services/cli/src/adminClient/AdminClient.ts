@@ -4,7 +4,7 @@
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { IncomingMessage } from "node:http"
 import process from "node:process"
-import { AdminErrorBody, consentRequired, staleHeader } from "@effectmq/schemas/admin/AdminError"
+import { AdminErrorBody, consentRequired, staleHeader, warningHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Flag from "effect/cli/Flag"
 import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
@@ -54,6 +54,14 @@ export const adminToken = (target: Pick<AdminTarget, "token">): string | undefin
 const tokenOnlyHeaders = { origin: "null" }
 
 const printStale = (reason: string): void => void process.stderr.write(`effectmq: this result may be stale: ${reason}\n`)
+
+/** A command may make several requests that get the same warning. */
+let lastWarning: string | undefined
+
+const printWarning = (warning: string): void => {
+  if (warning !== lastWarning) process.stderr.write(`effectmq: warning: ${warning}\n`)
+  lastWarning = warning
+}
 
 export const adminUrl = (target: Pick<AdminTarget, "admin">): string =>
   Option.getOrElse(
@@ -148,7 +156,7 @@ const request = <A>(
         hasBegun = true
         const { headers, statusCode = 0 } = response
         if (statusCode >= 400) return refusal(statusCode, String(await bytesOf(response)))
-        return { stale: headers[staleHeader], read: await read(response) }
+        return { stale: headers[staleHeader], warning: headers[warningHeader], read: await read(response) }
       },
       catch: (error) => {
         if (deadline?.aborted === true)
@@ -163,6 +171,7 @@ const request = <A>(
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
     if (answer.stale !== undefined) onStale(String(answer.stale))
+    if (answer.warning !== undefined) printWarning(String(answer.warning))
     return answer.read
   })
 

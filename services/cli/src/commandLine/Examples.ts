@@ -3,7 +3,12 @@
  */
 export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> = {
   "": ["start", "sub -t 'sensors/#' -v", "pub -t sensors/kitchen -m 21.5", "doctor"],
-  start: ["", "--data-dir /var/lib/effectmq --config effectmq.yaml", "--set kafka.topic.retentionSeconds=30d --processes auto"],
+  start: [
+    "",
+    "--data-dir /var/lib/effectmq --config effectmq.yaml",
+    "--set kafka.topic.retentionSeconds=30d --processes auto",
+    "--parts ./parts.ts"
+  ],
   status: ["", "--admin https://mq-1:9643 --json"],
   doctor: ["", "--strict --backup-age-max 12h --json", "--skip backups --skip replicas"],
   pub: [

@@ -39,6 +39,7 @@ const s3Options = {
   every: Flag.optional(quantityOption("every", period, "S3: keep running and back up at this interval; default: back up once")),
   list: Flags.flag("list", "S3: only list the backups of the folder"),
   config: settingsOptions.config,
+  parts: settingsOptions.parts,
   set: settingsOptions.set
 }
 

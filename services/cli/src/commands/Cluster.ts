@@ -228,9 +228,10 @@ const local = Command.make(
     admin: firstPort("admin-port", "the admin API", firstPorts.admin),
     rpc: firstPort("rpc-port", "the other nodes", firstPorts.rpc),
     config: settingsOptions.config,
+    parts: settingsOptions.parts,
     set: settingsOptions.set
   },
-  ({ config, dataDir, nodes: count, set, ...ports }) =>
+  ({ config, dataDir, nodes: count, parts, set, ...ports }) =>
     Effect.gen(function* () {
       if (count < 1 || count > localNodesMax) {
         return yield* Effect.fail(usage(`--nodes: expected a whole number from 1 to ${localNodesMax}, got ${count}`))
@@ -252,6 +253,7 @@ const local = Command.make(
       }
       const secret = yield* localSecret(dataDir)
       const forAll = [...Option.match(config, { onNone: () => [], onSome: (path) => ["--config", path] })]
+      if (Option.isSome(parts)) forAll.push("--parts", parts.value)
       for (const each of set) forAll.push("--set", each)
       yield* line(
         [

@@ -14,7 +14,7 @@ import { machineSize } from "../processes/MachineSize.js"
 import { canReusePorts, claimPort } from "../processes/PortClaims.js"
 import { allRestored } from "../processes/ProcessMessages.js"
 import { ownPart, runProcesses } from "../processes/ServerProcesses.js"
-import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
+import { loadParts, loadSettings, settingsOptions } from "../options/SettingsOptions.js"
 
 const processes = Flags.text("processes", "number of processes, or auto for one per core; they serve clients together").pipe(
   Flag.withDefault("1")
@@ -48,13 +48,15 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     const ownOf = (resolved: typeof settings) => (part === undefined ? resolved : settingsOfPart(resolved, part))
     yield* awaitKilledOwner(ownOf(settings).settings["data.dir"])
     const readAgain = Effect.provide(Effect.map(loadSettings(options), ownOf), yield* Effect.context<FileSystem.FileSystem>())
+    const parts = (yield* loadParts(options))?.options
+    const own = parts && (yield* Effect.promise(() => import("@effectmq/server/presets/parts"))).runOptionsOf(parts)
     const serve = (more: RunOptions) =>
-      Effect.mapError(run(ownOf(settings), { readAgain, ...more }), (error) => failed(error.message))
+      Effect.mapError(run(ownOf(settings), { readAgain, ...own, ...more }), (error) => failed(error.message))
     if (part === undefined) return yield* serve({})
     const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/presets/ProcessProtocols"))
     const running = serve({
       isQuiet: part.index > 1,
-      protocols: protocolsOfProcess(part.index),
+      protocols: protocolsOfProcess(part.index, parts?.protocols),
       reservedPorts: part.reservedPorts ?? []
     })
     const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/processes/OtherProcesses"))

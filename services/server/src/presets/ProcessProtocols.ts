@@ -7,6 +7,7 @@
 import * as Protocol from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as Kafka from "@effectmq/kafka/KafkaProtocol"
+import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
 import { servesKafka } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AnyFurtherListenOptions } from "@effectmq/network/clients/ListenWhereFree"
@@ -50,10 +51,10 @@ export const mayBeUnreachable = ({ sources }: Resolved, settings: Settings): boo
     settings["kafka.advertised.tlsPort"] !== 0 ||
     settings["kafka.proxy.mode"] !== "off")
 
-const kafkaOf = (index: number): typeof Kafka.registration => ({
-  ...Kafka.registration,
+const kafkaOf = (index: number, kafka: ServerProtocol): ServerProtocol => ({
+  ...kafka,
   listeners: (atStart, open) =>
-    Result.map(Kafka.registration.listeners(atStart, open), (all) => kafkaListenersOf(index, atStart.settings, all)),
+    Result.map(kafka.listeners(atStart, open), (all) => kafkaListenersOf(index, atStart.settings, all)),
   start: (live, listeners) =>
     Effect.gen(function* () {
       const node = (yield* Metadata).image().nodesById.get(String(live.current["node.id"]))
@@ -72,12 +73,18 @@ const kafkaOf = (index: number): typeof Kafka.registration => ({
         "kafka.advertised.port": portOf(settings["kafka.advertised.port"], index, atStart.settings),
         "kafka.advertised.tlsPort": portOf(settings["kafka.advertised.tlsPort"], index, atStart.settings)
       }))
-      return yield* Kafka.registration.start(own, isLeftOut ? [] : listeners)
+      return yield* kafka.start(own, isLeftOut ? [] : listeners)
     })
 })
 
-/** `index` begins with 1. */
-export const protocolsOfProcess = (index: number): ReadonlyArray<ServerProtocol> =>
-  allProtocols.map((protocol: ServerProtocol) =>
-    protocol === Kafka.registration ? kafkaOf(index) : Protocol.provide(protocol, OtherProcesses.layerSharedPorts)
+/** `index` begins with 1. `chosen` has the protocols of a user's own composition. */
+export const protocolsOfProcess = (index: number, chosen?: ReadonlyArray<ServerProtocol>): ReadonlyArray<ServerProtocol> => {
+  const protocols: ReadonlyArray<ServerProtocol> =
+    chosen?.map((one) => (one.name === Mqtt.registration.name ? Protocol.provide(one, OtherProcesses.layerNetwork) : one)) ??
+    allProtocols
+  return protocols.map((protocol) =>
+    protocol.name === Kafka.registration.name
+      ? kafkaOf(index, protocol)
+      : Protocol.provide(protocol, OtherProcesses.layerSharedPorts)
   )
+}

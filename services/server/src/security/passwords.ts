@@ -15,12 +15,15 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { type Revocation, revocableLogins } from "./revocableLogins.js"
 
 export interface PasswordOptions {
   /** Clients name their tenant themselves, so with this `check` must look at `credentials.tenant`. Default: only the default tenant. */
   readonly checksTenant?: boolean
   /** Whether `check` decides about clients that have only a certificate. Default: only if it reads the certificate from `credentials`. */
   readonly checksCertificates?: boolean
+  /** Disconnects the clients of an account that is removed or gets another password. Default: a login lasts as long as its connection. */
+  readonly revocation?: Revocation
 }
 
 /** A client that has only a certificate cannot choose its name. */
@@ -82,10 +85,11 @@ export function passwords<R>(
     password: string,
     credentials: Credentials
   ) => boolean | Promise<boolean> | Effect.Effect<boolean, unknown, R>,
-  { checksCertificates, checksTenant = false }: PasswordOptions = {}
+  { checksCertificates, checksTenant = false, revocation }: PasswordOptions = {}
 ): Layer.Layer<Authenticator, never, R> {
   const takesCredentials = mayTakeCredentials(check)
   const make = (context: Context.Context<R>): AuthenticatorService => {
+    const revocable = revocation && revocableLogins(revocation)
     const accepts = (user: string, password: string, credentials: Credentials) =>
       Effect.promise(async () => check(user, password, credentials)).pipe(
         Effect.flatMap((result) => (Effect.isEffect(result) ? Effect.provide(result, context) : Effect.succeed(result))),
@@ -120,10 +124,15 @@ export function passwords<R>(
         if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
         const accepted =
           password === undefined ? askAboutCertificate(user, credentials) : ask(user, passwordText(password), credentials)
-        return Effect.as(accepted, { tenant, user, superuser: false })
+        // The version is read before the check, so a change of the password during the check ends the login.
+        return Effect.suspend(() => {
+          const principal = { tenant, user, superuser: false }
+          return Effect.as(accepted, revocable?.adopt(principal) ?? principal)
+        })
       },
       exchange: noExchange,
-      open: () => false
+      open: () => false,
+      ...revocable
     }
   }
   return Layer.effect(Authenticator, Effect.map(Effect.context<R>(), make))

@@ -1,5 +1,5 @@
 /**
- * Builds the broker of `TestBroker` and `startTestBroker`: in memory, on the loopback address.
+ * Builds the broker of `TestBroker` and `startTestBroker` on the loopback address: in memory, or as the whole server for a user's own parts.
  */
 import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
@@ -10,6 +10,8 @@ import * as Messaging from "@effectmq/messaging/Messaging"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
+import { Controller } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as MqttServer from "@effectmq/mqtt/MqttServer"
@@ -157,19 +159,42 @@ const turns = async (count: number) => {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions = {}) =>
+type BrokerServices = Messaging.Messaging | BrokerPublisher | Metadata | Controller | ShardEngines.ShardEngines
+
+/** `build` starts the broker on the data of its earlier starts. */
+interface Backend {
+  build(
+    options: TestBrokerOptions
+  ): Effect.Effect<Context.Context<BrokerServices>, Layer.Error<ReturnType<typeof parts>>, Scope.Scope>
+  admin(): Pick<TestBrokerService, "adminUrl" | "adminToken">
+}
+
+const inMemory = (options: TestBrokerOptions, groups: GroupOptions, time: TestTime) =>
   Effect.gen(function* () {
     const given = yield* partOptions(options, groups)
+    const stored = yield* buildAlone(data())
+    const build = (ports: TestBrokerOptions) =>
+      Effect.map(Effect.provide(buildAlone(parts(ports, given, time)), stored), (own) => Context.merge(stored, own))
+    return { build, admin: () => ({ adminUrl: "", adminToken: "" }) }
+  })
+
+const whole = (options: TestBrokerOptions, { initialRebalanceDelayMs: delayMs }: GroupOptions, time: TestTime) =>
+  Effect.flatMap(
+    Effect.promise(() => import("./wholeServer.js")),
+    ({ wholeServer }) => wholeServer(options, delayMs === undefined ? {} : { "kafka.groups.initialDelayMs": delayMs }, time)
+  )
+
+export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions = {}) =>
+  Effect.gen(function* () {
     const time = new TestTime()
     const recorder = new Recorder()
-    const stored = yield* buildAlone(data())
+    const backend: Backend = yield* options.parts === undefined ? inMemory(options, groups, time) : whole(options, groups, time)
     const scope = yield* Effect.scope
     const start = (settings: TestBrokerOptions) =>
       Effect.gen(function* () {
         const own = yield* Scope.fork(scope, "sequential")
-        const context = yield* buildAlone(parts(settings, given, time)).pipe(
+        const context = yield* backend.build(settings).pipe(
           Scope.provide(own),
-          Effect.provide(stored),
           Effect.onError((cause) => Scope.close(own, Exit.failCause(cause)))
         )
         const space = yield* Context.get(context, Messaging.Messaging).space("default")
@@ -196,14 +221,24 @@ export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions 
     }
     let restarts: Promise<unknown> = Promise.resolve()
 
-    // A typed topic keeps its publisher across a restart.
-    const publisher = forwardingTo(() => Context.get(running.context, BrokerPublisher))
-    const context = Context.add(Context.merge(stored, running.context), BrokerPublisher, publisher)
+    // A typed topic keeps its services across a restart.
+    const current = <Id extends BrokerServices, Service extends object>(key: Context.Key<Id, Service>) =>
+      Context.add(
+        key,
+        forwardingTo(() => Context.getUnsafe(running.context, key))
+      )
+    const context = running.context.pipe(
+      current(BrokerPublisher),
+      current(Metadata),
+      current(Controller),
+      current(ShardEngines.ShardEngines)
+    )
     const service: TestBrokerService = {
       port,
       url: `mqtt://127.0.0.1:${port}`,
       kafka: kafkaPort === undefined ? "" : `127.0.0.1:${kafkaPort}`,
       amqpUrl: amqpPort === undefined ? "" : `amqp://127.0.0.1:${amqpPort}`,
+      ...backend.admin(),
       published: (filter) => recorder.matching(filter),
       waitFor: (filter, count = 1, { timeoutMs } = {}) => recorder.waitFor(filter, count, timeoutMs),
       restart: (whileStopped) => {

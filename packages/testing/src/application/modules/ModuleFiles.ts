@@ -2,7 +2,7 @@
  * Finds and compiles the files of entry files' modules. The results hold no state of a program, so all starts and runs share them.
  */
 import { existsSync, readFileSync } from "node:fs"
-import { createRequire, isBuiltin } from "node:module"
+import { createRequire, isBuiltin, stripTypeScriptTypes } from "node:module"
 import { basename, dirname, extname, join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { compileFunction } from "node:vm"
@@ -38,7 +38,9 @@ const compileModule = (filename: string, source: string): Compiled => {
 }
 
 const compileScript = (filename: string, source: string): Compiled => {
-  const type = { ".mjs": "module", ".cjs": "commonjs" }[extname(filename)] ?? packageTypeOf(dirname(filename))
+  const type =
+    { ".mjs": "module", ".mts": "module", ".cjs": "commonjs", ".cts": "commonjs" }[extname(filename)] ??
+    packageTypeOf(dirname(filename))
   if (type === "module") return compileModule(filename, source)
   try {
     const parameters = ["exports", "require", "module", "__filename", "__dirname", loaderName]
@@ -51,11 +53,13 @@ const compileScript = (filename: string, source: string): Compiled => {
 }
 
 export const compiled = memoized((path): Compiled => {
-  if (/\.[cm]?tsx?$/.test(path)) throw new Error(`${path} is TypeScript. Build the service, and name its compiled entry file`)
+  if (path.endsWith(".tsx")) throw new Error(`Node cannot run ${path}. Build the service, and name its compiled entry file`)
   const text = textOf(path)
   if (path.endsWith(".json")) return { format: "json", text }
   try {
-    return compileScript(path, text.replace(/^#!/, "//"))
+    const source = text.replace(/^#!/, "//")
+    // Node replaces types with blanks, so line numbers stay as they are.
+    return compileScript(path, /\.[cm]?ts$/.test(path) ? stripTypeScriptTypes(source) : source)
   } catch (cause) {
     throw new SyntaxError(`${path}: ${(cause as Error).message}`, { cause })
   }

@@ -1,0 +1,89 @@
+/**
+ * The test broker for a user's own parts: the server that `effectmq start` runs, in a temporary directory and on free ports of 127.0.0.1.
+ */
+import { randomBytes } from "node:crypto"
+import { mkdtemp, rm } from "node:fs/promises"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { AdminServer } from "@effectmq/admin/AdminServer"
+import { NodeState } from "@effectmq/admin/NodeState"
+import * as ServerSettings from "@effectmq/admin/ServerSettings"
+import { GivenTime } from "@effectmq/runtime/clock/GivenTime"
+import type { Time } from "@effectmq/runtime/clock/Time"
+import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { resolve } from "@effectmq/schemas/config/Settings"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { buildAlone } from "../lifecycle/buildAlone.js"
+import { startErrorOf } from "../lifecycle/StartError.js"
+import { assertParts, replacedBy } from "../presets/parts.js"
+import * as Server from "../Server.js"
+import { ExtraEngines } from "../storage/Storage.js"
+import type { TestBrokerOptions } from "../TestBrokerService.js"
+import { withoutDeploymentKeys } from "./deploymentKeys.js"
+
+const temporaryDirectory = Effect.acquireRelease(
+  Effect.promise(() => mkdtemp(join(tmpdir(), "effectmq-test-"))),
+  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
+)
+
+const listener = (name: string, port = 0, isEnabled = true) => ({
+  [`${name}.host`]: "127.0.0.1",
+  [`${name}.port`]: port,
+  ...(!isEnabled && { [`${name}.enabled`]: false })
+})
+
+const placeOf = (options: TestBrokerOptions, adminPort: number) => ({
+  ...listener("mqtt.tcp", options.port),
+  ...listener("kafka.tcp", options.kafkaPort, options.kafka),
+  ...listener("amqp.tcp", options.amqpPort, options.amqp),
+  ...listener("rocketmq.tcp"),
+  ...listener("admin.http", adminPort),
+  "mqtt.ws.enabled": false,
+  "amqp.http.enabled": false,
+  "registry.http.enabled": false,
+  "storage.reserveBytes": 0,
+  "storage.reservePercent": 0
+})
+
+/** The data and the admin API's address outlive a restart. `defaults` are settings that the parts and the options override. */
+export const wholeServer = (options: TestBrokerOptions, defaults: object, time: Time) =>
+  Effect.gen(function* () {
+    const { parts = {}, users = {} } = options
+    assertParts(parts)
+    const directory = yield* temporaryDirectory
+    const token = randomBytes(24).toString("hex")
+    const settings = { ...defaults, ...withoutDeploymentKeys(parts.settings), ...options.settings }
+    let adminPort = 0
+    const adminUrl = () => `http://127.0.0.1:${adminPort}`
+
+    const addUser = async ([name, password]: readonly [string, string]) => {
+      const answer = await fetch(`${adminUrl()}/api/v1/users/${encodeURIComponent(name)}`, {
+        method: "PUT",
+        headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+        body: JSON.stringify({ password })
+      })
+      const text = await answer.text()
+      if (!answer.ok) throw new Error(`the user ${name} cannot be added: ${text}`)
+    }
+
+    const build = (ports: TestBrokerOptions) =>
+      Effect.gen(function* () {
+        const content = { ...settings, ...placeOf(ports, adminPort), "data.dir": directory, "admin.token": token }
+        const resolved = yield* Effect.fromResult(resolve({ file: { path: "the settings of the test broker", content } }))
+        const server = Layer.provide(Server.layer(ServerSettings.make(resolved), replacedBy(parts), parts.protocols), [
+          Layer.succeed(MemoryBudget, new Budget()),
+          Layer.succeed(ExtraEngines, parts.engines ?? []),
+          Layer.succeed(GivenTime, time)
+        ])
+        const context = yield* buildAlone(server)
+        Context.get(context, NodeState).phase = "serving"
+        const isFirstStart = adminPort === 0
+        adminPort = Context.get(context, AdminServer).port
+        if (isFirstStart) for (const user of Object.entries(users)) yield* Effect.promise(() => addUser(user))
+        return context
+      }).pipe(Effect.mapError(startErrorOf), Effect.orDie)
+
+    return { build, admin: () => ({ adminUrl: adminUrl(), adminToken: token }) }
+  })
