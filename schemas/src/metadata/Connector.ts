@@ -182,6 +182,9 @@ export const connectors = definitionKind("connector", Connector, { countMax: 100
 export const waitsAfterRestore = ({ isPausedByRestore, options }: Connector): boolean =>
   isPausedByRestore === true && options.isPaused === true
 
+/** The admin API shows this in place of a secret. */
+export const maskedSecret = "***"
+
 export const ownTopicPrefix = "connector."
 
 export const ownTopicOf = (connector: string): string => ownTopicPrefix + connector

@@ -34,13 +34,13 @@ export const clusterRoutes = expand(`
   POST /amqp-shovels/:name/restart
   PUT|DELETE /tenants/:name /amqp/operator-policies/:name
   PUT /password-policy /connectors/:name /mirrors/:name
-  POST /auth/try /storage/open /encryption/rotate /amqp/definitions`)
+  POST /auth/try /connectors/:name/compare /storage/open /encryption/rotate /amqp/definitions`)
 
 /** They concern one tenant, and the role alone decides. */
 export const tenantRoutes = expand(`
   GET /users /roles /acl /bans /password-policy /sealed
   GET|PUT|DELETE /users/:name /roles/:name
-  POST /users/import /devices /acl/rules /acl/rules/:id/move /acl/import /acl/try /acl/try/rule /routing/try /rules/try
+  POST /users/import /users/:name/compare /devices /acl/rules /acl/rules/:id/move /acl/import /acl/try /acl/try/rule /routing/try /rules/try
   PUT|DELETE /roles/:name/grants/:kind/:grantee /acl/rules/:id /bans/:kind/:value /sealed/:target/:name
   PUT /acl/default
   GET|POST /access-keys
@@ -61,7 +61,7 @@ export const tenantRoutes = expand(`
   POST /mirrors/:name/promote /mirrors/:name/failover /mirrors/:name/resume
   POST /rules/:name/pause /rules/:name/resume /connectors/:name/pause /connectors/:name/resume
   GET /schemas /schemas/:subject /schemas/:subject/versions/:version /schema-bindings
-  POST /schemas/:subject/versions /schemas/:subject/check
+  POST /schemas/:subject/versions /schemas/:subject/check /schemas/:subject/find
   DELETE /schemas/:subject /schemas/:subject/versions/:version
   PATCH /schema-config`)
 

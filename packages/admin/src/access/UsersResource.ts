@@ -3,6 +3,7 @@
  */
 import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
+import { differingFields } from "@effectmq/schemas/admin/Comparison"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { quotaName } from "@effectmq/schemas/metadata/Configs"
@@ -124,15 +125,16 @@ const putUser = handle(coreRoutes, "PUT /users/:name", function* (request) {
     yield* checkIfMatch(`user ${name}`, before && summaryOf(image, before))
     if (mustBeNew && before !== undefined) return yield* Effect.fail(isKnown(name))
     if (before === undefined && password === undefined) return yield* Effect.fail(badRequest(`a new user needs a password`))
-    if (password === undefined && scram === true && before?.scram === undefined) {
+    const kept = password === null ? undefined : before
+    if (typeof password !== "string" && scram === true && kept?.scram === undefined) {
       return yield* Effect.fail(badRequest("SCRAM keys are derived from the password: provide it too"))
     }
     // A user without SCRAM keys does not get any with a new password either.
     const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)
     const lacksKeys = withScram && (before?.scram === undefined || before.scram512 === undefined)
-    const isNewPassword = password !== undefined && (lacksKeys || !(yield* hasPassword(before, password)))
+    const isNewPassword = typeof password === "string" && (lacksKeys || !(yield* hasPassword(before, password)))
     const made = isNewPassword ? yield* secretsOf(password, withScram, tenantId) : undefined
-    const secrets = made ?? (before === undefined ? {} : keptSecrets(before, withScram))
+    const secrets = made ?? (kept === undefined ? {} : keptSecrets(kept, withScram))
     const hasRole = role === undefined ? before?.role : (role ?? undefined)
     // A leader that ignores preconditions still checks the hash.
     const replacing = before === undefined ? null : before.passwordHash
@@ -152,6 +154,17 @@ const putUser = handle(coreRoutes, "PUT /users/:name", function* (request) {
   const { isNew, isNewPassword } = yield* readThenWrite(attempt)
   yield* audited(tenantId, isNewPassword ? "user-put-password" : "user-put", name)
   return (isNew ? created : ok)(yield* show(tenantId, name))
+})
+
+const compareUser = handle(coreRoutes, "POST /users/:name/compare", function* (request) {
+  const tenantId = yield* tenant
+  const { password, ...fields } = yield* request.body()
+  const { hasScram, name, role, superuser } = yield* show(tenantId, request.params.name)
+  const user = userOf((yield* Metadata).image(), tenantId, name)
+  const keepsPassword =
+    password === undefined || (password === null ? user?.passwordHash === undefined : yield* hasPassword(user, password))
+  const present = { scram: hasScram, superuser, role }
+  return ok({ differences: [...(keepsPassword ? [] : ["password"]), ...differingFields(present, { ...present, ...fields })] })
 })
 
 const deleteUser = handle(coreRoutes, "DELETE /users/:name", function* (request) {
@@ -191,4 +204,4 @@ const importUsers = handle(coreRoutes, "POST /users/import", function* (request)
   return ok(report)
 })
 
-export const handlers = [listUsers, showUser, putUser, deleteUser, importUsers]
+export const handlers = [listUsers, showUser, putUser, compareUser, deleteUser, importUsers]

@@ -94,6 +94,12 @@ const register = Effect.fnUntraced(function* (request: RouteRequest<"POST /schem
   return (found.isNew ? created : ok)(yield* reading(tenantId, (catalog) => versionOf(catalog, found)))
 })
 
+const find = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/:subject/find">) {
+  const tenantId = yield* tenant
+  const found = yield* SchemaRegistry.find(tenantId, yield* subject, yield* request.body())
+  return ok(yield* reading(tenantId, (catalog) => versionOf(catalog, found)))
+})
+
 const check = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/:subject/check">) {
   return ok({ problems: yield* SchemaRegistry.check(yield* tenant, yield* subject, yield* request.body()) })
 })
@@ -184,6 +190,7 @@ export const registryResources = (validation: Pick<SchemaValidationService, "cou
     handle(registryRoutes, "GET /schemas/:subject", () => asAdmin(showSubject)),
     handle(registryRoutes, "GET /schemas/:subject/versions/:version", (request) => asAdmin(showVersion(request))),
     handle(registryRoutes, "POST /schemas/:subject/versions", (request) => asAdmin(register(request))),
+    handle(registryRoutes, "POST /schemas/:subject/find", (request) => asAdmin(find(request))),
     handle(registryRoutes, "POST /schemas/:subject/check", (request) => asAdmin(check(request))),
     handle(registryRoutes, "DELETE /schemas/:subject", (request) => asAdmin(remove(request))),
     handle(registryRoutes, "DELETE /schemas/:subject/versions/:version", (request) =>

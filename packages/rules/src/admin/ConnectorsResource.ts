@@ -1,6 +1,7 @@
 /**
  * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
  */
+import { differingFields } from "@effectmq/schemas/admin/Comparison"
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
 import {
   AdminError,
@@ -125,6 +126,13 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   return ok(view)
 })
 
+const compareConnector = handle(ruleRoutes, "POST /connectors/:name/compare", function* () {
+  const { options } = (yield* named(connectors)).value
+  const { start: _, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
+  const comparable = (one: ConnectorOptions) => ({ ...one, isPaused: one.isPaused === true })
+  return ok({ differences: differingFields(comparable(options), comparable(given)) })
+})
+
 const pause = (isPaused: boolean) =>
   Effect.gen(function* () {
     const { name, revision, tenant: tenantId, value } = yield* named(connectors)
@@ -186,6 +194,7 @@ export const handlers = [
   handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(connectors), viewOf), ok)),
   handle(ruleRoutes, "GET /connectors/:name/history", () => showHistory),
   putConnector,
+  compareConnector,
   deleteConnector,
   handle(ruleRoutes, "POST /connectors/:name/pause", () => pause(true)),
   handle(ruleRoutes, "POST /connectors/:name/resume", () => pause(false))

@@ -23,6 +23,7 @@ import { EncryptionStatus, RotationBegun } from "../Encryption.js"
 import * as History from "../History.js"
 import * as Logins from "../Logins.js"
 import * as Messages from "../Messages.js"
+import { Comparison } from "../Comparison.js"
 import * as Queries from "../Queries.js"
 import { ProduceBody, RecordPage } from "../Records.js"
 import * as Roles from "../Roles.js"
@@ -142,6 +143,11 @@ export const coreRoutes = {
   "GET /users": viewer("Users, without their passwords", { query: Queries.NamesQuery, answer: Users.UserList }),
   "GET /users/:name": viewer("One user", { query, answer: Users.UserSummary }),
   "PUT /users/:name": administrator("Creates or changes a user", { query, body: Users.PutUserBody, answer: Users.UserSummary }),
+  "POST /users/:name/compare": administrator("The fields that a PUT of this body would change; changes nothing", {
+    query,
+    body: Users.PutUserBody,
+    answer: Comparison
+  }),
   "DELETE /users/:name": administrator("Deletes a user", { query }),
   "POST /users/import": administrator("Imports users from Mosquitto", {
     query,

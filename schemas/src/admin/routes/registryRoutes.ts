@@ -26,6 +26,11 @@ export const registryRoutes = {
     body: Registry.SchemaBody,
     answer: Registry.SchemaVersion
   }),
+  "POST /schemas/:subject/find": viewer("The version that has this schema, however it is written; changes nothing", {
+    query,
+    body: Registry.SchemaBody,
+    answer: Registry.SchemaVersion
+  }),
   "POST /schemas/:subject/check": viewer("Whether a schema could be the next version; changes nothing", {
     query,
     body: Registry.SchemaBody,

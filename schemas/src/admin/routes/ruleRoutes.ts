@@ -2,6 +2,7 @@
  * The routes of rules and connectors.
  */
 import * as Schema from "effect/Schema"
+import { Comparison } from "../Comparison.js"
 import { LagHistory } from "../LagHistory.js"
 import * as Queries from "../Queries.js"
 import { administrator, operator, viewer } from "../Route.js"
@@ -33,6 +34,13 @@ export const ruleRoutes = {
     query,
     body: Rules.PutConnectorBody,
     answer: Rules.ConnectorView
+  }),
+  "POST /connectors/:name/compare": administrator("The fields that a PUT of this body would change; changes nothing", {
+    // The answer confirms a guessed secret, so it is only for those who can read the secrets in a backup.
+    scope: "cluster",
+    query,
+    body: Rules.PutConnectorBody,
+    answer: Comparison
   }),
   "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", {
     query: Queries.ConsentQuery

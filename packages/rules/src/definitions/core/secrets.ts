@@ -2,10 +2,10 @@
  * The secrets of a connector: passwords, keys, and a webhook's header values, body, path and query. They are never shown, and may be
  * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
-import type { ConnectorOptions, IcebergOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { type ConnectorOptions, type IcebergOptions, maskedSecret, type ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { urlsOfHosts } from "./PostgresUrl.js"
 
-export const hidden = "***"
+export const hidden = maskedSecret
 
 export interface SecretReference {
   /** As it is written. */
