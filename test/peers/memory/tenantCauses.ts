@@ -18,8 +18,9 @@ export const retainingTenant: Cause = async (world) => {
   const alarms = async () => JSON.stringify((await world.admin("GET", "alarms")).active)
   await world.until(async () => (await alarms()).includes(`tenant ${tenant} holds the most`), "an alarm names the tenant")
   return async () => {
-    const cleaner = await world.mqtt(login)
-    for (const number of acknowledged) await cleaner.publishAsync(`images/${number}`, "", { qos: 1, retain: true })
+    const [cleaner, left] = [await world.mqtt(login), [...acknowledged]]
+    const remove = (number: number) => cleaner.publishAsync(`images/${number}`, "", { qos: 1, retain: true })
+    while (left.length > 0) await Promise.all(left.splice(0, 500).map(remove))
     await world.until(async () => !(await alarms()).includes("memory-"), "the alarm ends")
   }
 }
