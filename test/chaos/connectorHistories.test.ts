@@ -47,6 +47,28 @@ const idempotentServer = async () => {
   return { url: `http://${host}`, first }
 }
 
+it("after a restore, connectors wait until they are resumed, and then send the records at reused offsets", async () => {
+  const [root, hook, broker] = [scratch(), await idempotentServer(), await started()]
+  const [files, backup, dataDir] = ["files", "backup", "restored"].map((name) => join(root, name))
+  const haveAll = (all: string) => Promise.all([becomes(() => valuesIn(files), all), becomes(hook.first, all)])
+  await adminOf(broker).put("topics/orders", { partitions: 1 })
+  await adminOf(broker).put("connectors/files", { type: "parquet", folder: files, topic: "orders", flushSeconds: 1 })
+  await adminOf(broker).put("connectors/hook", { type: "webhook", url: hook.url, topic: "orders" })
+  await send(broker, "orders", "a")
+  await haveAll("a")
+  expect((await broker.command("backup", backup)).code).toBe(0)
+  await send(broker, "orders", "bc")
+  await haveAll("abc")
+  await broker.kill9()
+  expect((await broker.command("restore", backup, "--data-dir", dataDir)).code).toBe(0)
+  const restored = await started(dataDir)
+  await send(restored, "orders", "def")
+  const paused = { isPausedByRestore: true, status: { sent: 0 } }
+  expect(await adminOf(restored).call("GET", "connectors")).toMatchObject([paused, paused])
+  expect((await restored.command("connector", "resume", "--restored")).stdout).toBe("Resumed files, hook.\n")
+  await haveAll("abcdef")
+})
+
 it.runIf(isFull)("two restores of one backup and a rolled back directory deliver each record once", async () => {
   const [root, hook, remote] = [scratch(), await idempotentServer(), await started()]
   const [files, backup, snapshot] = ["files", "backup", "snapshot"].map((name) => join(root, name))
@@ -73,7 +95,7 @@ it.runIf(isFull)("two restores of one backup and a rolled back directory deliver
     const dataDir = join(root, values)
     expect(await broker.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
     broker = await started(dataDir)
-    await adminOf(broker).call("POST", "connectors/files/resume")
+    expect((await broker.command("connector", "resume", "--restored")).code).toBe(0)
     await publish(values, all)
     const { errors } = await adminOf(broker).status("connectors/files", () => true)
     expect(errors).toMatchObject([{ message: expect.stringContaining("has a new history from offset 2 on") }])

@@ -81,6 +81,18 @@ it("a node that is killed loses no output of an acknowledged message", async () 
   for (const topic of ["out", "copy"]) await hasAll(wanted, () => admin.records(topic), topic)
 })
 
+it("all nodes run the first rule of a cluster when its creation returns", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 3 })
+  onTestFinished(() => cluster.remove())
+  const admin = adminOf(cluster.node(1))
+  await untilReplicated(admin)
+  await admin.put("topics/out")
+  const clients = await Promise.all([2, 3].map((nodeId) => mqttAt(cluster.node(nodeId).port)))
+  await admin.put("rules/first", { sql, actions: [{ to: "topic", topic: "out", payload }] })
+  await Promise.all(clients.map(({ send }) => send("in/a", "early")))
+  expect(await admin.records("out")).toEqual(["early", "early"])
+})
+
 it("in a cluster a rule sees a message once, and a connector fails over with its partitions", async () => {
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
   onTestFinished(() => cluster.remove())

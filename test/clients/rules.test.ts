@@ -96,6 +96,27 @@ describe("a rule", () => {
     expect([String(got[0].content), await admin.records("jobs-dead")]).toEqual(['{"n":4,"by":"me"}', ["poison"]])
   })
 
+  it("stores a dead letter that no record can hold in parts, and goes on", async () => {
+    const { channel } = await amqpAt(broker.amqpPort)
+    await channel.assertQueue("large")
+    const actions = [{ to: "topic", topic: "small" }]
+    await admin.put("rules/large", { sql: 'SELECT payload.n AS n FROM "$queues/large"', actions })
+    for (const body of [Buffer.alloc(16 * 1024 * 1024, "x"), Buffer.from('{"n":1}')]) channel.sendToQueue("large", body)
+    await admin.countersReach("rules/large", { deadLetters: 1, sent: 1 })
+    const [{ endOffset, sizeBytes }] = await admin.call("GET", "topics/rule.large.dead/partitions")
+    expect([endOffset, sizeBytes > 16 * 1024 * 1024]).toEqual([2, true])
+  })
+
+  it("keeps a message of a queue whose output reaches no queue", async () => {
+    const { channel } = await amqpAt(broker.amqpPort)
+    await channel.assertQueue("astray")
+    const actions = [{ to: "exchange", exchange: "amq.direct", routingKey: "unbound" }]
+    await admin.put("rules/astray", { sql: 'SELECT * FROM "$queues/astray"', actions })
+    channel.sendToQueue("astray", Buffer.from("order"))
+    await admin.countersReach("rules/astray", { deadLetters: 1, sent: 0 })
+    expect(await admin.records("rule.astray.dead")).toEqual(["order"])
+  })
+
   it("sees events, and stops loops through topics and queues", async () => {
     const { got, send } = await mqttAt(broker.port, {}, "seen", "ring/#")
     const sql = "SELECT clientid FROM \"$events/client_connected\" WHERE clientid = 'new'"

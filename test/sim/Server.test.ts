@@ -68,6 +68,7 @@ it("every acknowledged message has an end, while users, quotas, destinations and
   )
   const delivered = ["binding from MQTT", "binding from AMQP", "delayed by MQTT 3", "delayed by MQTT 5", "delayed by AMQP"]
   const others = [
+    "connector on a queue: delivered",
     "retained: stored",
     "time to live: expired",
     "rotated user",

@@ -54,7 +54,7 @@ export const suites = {
     simulateServer(seed, seed % 4 === 0 ? ["residents", "kafka", "hops"] : ["residents"], plannedScenarioOf(seed)),
   /** Consumers that join, stall and leave: on one node, on three, and on three with planned moves. */
   consumers: simulateConsumers,
-  /** Messages that pass rules, bindings and delays while users, quotas, destinations and rules change. */
+  /** Messages that pass rules, connectors, bindings and delays while users, quotas, destinations and jobs change. */
   ledger: simulateLedger,
   /** A broker that crashes. */
   node: simulate,

@@ -463,6 +463,13 @@ export const mutants = {
     replace: "return false",
     seed: 1
   },
+  "a rule drops the messages that its user may not read": {
+    suite: "ledger",
+    path: "packages/rules/src/evaluation/RunningRule.ts",
+    find: "this.reject(origin, refusal, refusal, this.job.ownDeadLetters)",
+    replace: "Promise.resolve()",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/groups/LocalGroup.ts",

@@ -58,10 +58,12 @@ const publish = (
   host: VirtualHost,
   context: Context,
   sender: Sender,
-  given: AmqpMessage,
-  { sourceId }: Content,
+  destination: ExchangeDestination,
+  content: Content,
   done: PublishDone
 ): void => {
+  const given = messageOf(destination, content, context.nowMs())
+  const { sourceId } = content
   const { clientId, permissions, tenant, user } = sender
   const exchange = host.exchangeNamed(given.exchange)
   const rights =
@@ -85,7 +87,10 @@ const publish = (
     done(accepted ? undefined : writeFailed("a queue refused the message", { isOutcomeUnknown: isByRule !== true }))
   if (host.router.publish(exchange, message, true, { settled }, 0, rights) > 0) return
   noteUnroutable(context, own, exchange.name, message.routingKey)
-  settled(0, host.router.mayDropUnroutable)
+  context.counters.unroutable++
+  if (destination.isMandatory !== true || !host.router.mayDropUnroutable) return settled(0, host.router.mayDropUnroutable)
+  context.counters.returned++
+  done({ code: "invalid", reason: "no queue takes the message" })
 }
 
 /** Answers how to cancel. @throws where the queue cannot be consumed */
@@ -152,9 +157,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
     }
     const exchanges: Exchanges = {
       publish: (sender, destination, content, done) =>
-        withHost(sender.tenant, done, (host) =>
-          publish(host, context, sender, messageOf(destination, content, context.nowMs()), content, done)
-        ),
+        withHost(sender.tenant, done, (host) => publish(host, context, sender, destination, content, done)),
       consume: (tenant, queue, consumer) => {
         let isCancelled = false
         let cancel = () => {}

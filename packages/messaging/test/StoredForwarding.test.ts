@@ -7,6 +7,7 @@ import { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { messageBytesMax } from "../src/cluster/forwarding/Forwarder.js"
 import { PeerStore } from "../src/cluster/PeerStore.js"
 import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
@@ -154,4 +155,11 @@ it("are synced in an unsynced log, while messages for the group's own sessions a
   expect(sync).toHaveBeenCalled()
   await cluster.send(1, "own", "not synced")
   expect(pending).toEqual([1, 0])
+})
+
+it("that are too large for another node are refused", async () => {
+  const token = cluster.publish(1, "s/1", "x".repeat(messageBytesMax))
+  await eventually(() => expect(cluster.node(1).failed).toEqual([token]))
+  await cluster.send(1, "s/1", "next")
+  expect(session.received).toEqual(["next"])
 })

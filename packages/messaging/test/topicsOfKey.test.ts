@@ -37,3 +37,12 @@ it("forgets each spelling by itself", () => {
   tree.delete("a/b.c")
   expect(tree.dottedFiltersOf("a/b/c")).toEqual([])
 })
+
+it("reaches a filter that comes after many others with one spelling", () => {
+  const words = [..."cdefghi"]
+  const many = Array.from({ length: 128 }, (_, bits) =>
+    ["a.b", ...words.map((word, at) => ((bits >> at) & 1 ? "+" : word))].join("/")
+  )
+  const topics = topicsOfKey("a/b/c/d/e/f/g/h/i", [treeOf(many), treeOf(["a/b.c/#"])], () => true)
+  expect(topics).toEqual(["a.b/c/d/e/f/g/h/i", "a/b.c/d/e/f/g/h/i"])
+})

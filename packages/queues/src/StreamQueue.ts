@@ -140,6 +140,8 @@ export class StreamQueue implements Queue, TurnTaker {
       /** The topic that the stream is. */
       readonly topic?: Pick<Queue, "configure" | "foreignTopic" | "ownTopic"> & {
         mqttFilter(): string | undefined
+        /** Whether the topic has further partitions, whose records no consumer of the stream would get. */
+        isSplit?(): boolean
         compression?(): TopicCompression | undefined
       }
     } = {}
@@ -236,6 +238,7 @@ export class StreamQueue implements Queue, TurnTaker {
     this.isMarked = false
     this.refused.send()
     this.flush()
+    if (this.readers.size > 0 && this.more.topic?.isSplit?.() === true) return this.cancelReaders()
     const unitsBefore = work.units
     for (const reader of this.readers) {
       if (!reader.serve(unitsBefore)) {
@@ -376,6 +379,11 @@ export class StreamQueue implements Queue, TurnTaker {
     const { ready } = this.counts()
     this.isRemoved = true
     this.stopListening()
+    this.cancelReaders()
+    return { ready, done: this.removeShard }
+  }
+
+  private cancelReaders(): void {
     const readers = [...this.readers]
     this.readers.clear()
     this.turns.add({
@@ -383,6 +391,5 @@ export class StreamQueue implements Queue, TurnTaker {
         for (const reader of readers) if (reader.isActive) reader.consumer.cancelled("deleted")
       }
     })
-    return { ready, done: this.removeShard }
   }
 }

@@ -3,6 +3,7 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Cursors, stateOf } from "../src/consumers/Cursors.js"
@@ -22,7 +23,13 @@ const makeOwner = (life: number) => {
     unacknowledgedMax: () => 10_000
   }
   const cursors = Object.assign(Effect.runSync(Cursors.open(new ManualShard())), { save: () => Effect.void })
-  const reader = new SharedReader(topic as never, "billing", cursors, { rules, Read: () => Effect.succeed(read) } as never, life)
+  const reader = new SharedReader(
+    topic as never,
+    "billing",
+    cursors,
+    { budget: noBudget, rules, Read: () => Effect.succeed(read) } as never,
+    life
+  )
   const receive = (holder: string, countMax: number) =>
     Effect.map(reader.receive({ holder, filter: "", countMax, leaseMs: 60_000, waitMs: 0 } as never), (deliveries) =>
       deliveries.map(({ receipt }) => receipt)

@@ -16,7 +16,7 @@ afterEach(() => {
 })
 
 /** Every partition has the same records. */
-const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
+const groupsOf = (count: number, recordBytes: number, partitions = 1, firstOffset = 0) => {
   const builder = new RecordBatchBuilder()
   for (let at = 0; at < count; at++) builder.append(1, undefined, Buffer.alloc(recordBytes))
   const read = { batches: [builder.finish()], nextOffset: count, startOffset: 0, endOffset: count, sizeBytes: 1 }
@@ -24,7 +24,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
   const rules = {
     policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }),
     filterOf: () => () => true,
-    firstOffset: () => 0,
+    firstOffset: () => firstOffset,
     unacknowledgedMax: () => 10_000,
     onTooManyUnacknowledged: (_: string, lacksMemory: boolean) => warnings.add(lacksMemory)
   }
@@ -87,4 +87,11 @@ it("limits the unsettled records of all tenants together, but leaves each group 
   expect([...second.warnings]).toEqual([true])
   second.cursors.close()
   expect(await first.receiveAll()).toHaveLength(200)
+})
+
+it("reads an added partition from its start, although a new group begins at the end", async () => {
+  const { reader, receiveAll } = groupsOf(2, 10, 2, 2)("group")
+  expect(await receiveAll()).toEqual([])
+  reader.topic = { ...reader.topic, partitions: 3 }
+  expect(await receiveAll()).toMatchObject([0, 1].map((offset) => ({ partition: 2, offset })))
 })

@@ -1,5 +1,6 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type Cursor, Cursors, moveCursor } from "../src/consumers/Cursors.js"
@@ -16,6 +17,7 @@ it("a record that a group gives up again has the same source id after a crash, a
   const batch = builder.finish()
   const sourceIds: Array<string | undefined> = []
   const ports = {
+    budget: noBudget,
     run: Effect.runFork,
     Read: ({ from }: { from: number }) =>
       Effect.succeed({ batches: from === 0 ? [batch] : [], nextOffset: 1, startOffset: 0, endOffset: 1, sizeBytes: 1 }),

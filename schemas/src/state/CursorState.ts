@@ -12,5 +12,7 @@ export const CursorState = Schema.Struct({
   /** The id of the client that has locked the partition. */
   lockedBy: Schema.optional(Schema.String),
   /** Changes when the group begins, and when its position moves back. Releases before 0.7.1 do not write it. */
-  pass: Schema.optional(Schema.Number)
+  pass: Schema.optional(Schema.Number),
+  /** The number of partitions that the topic had when the group got this position. Release 0.10.0 ignores it, and does not write it. */
+  topicPartitions: Schema.optional(Schema.Number)
 })

@@ -84,6 +84,26 @@ it("creates, grows and deletes a topic, whose successor is empty", async () => {
   expect(table(await root.call(202, { topic: "life" }))).toEqual([{ minOffset: 0, maxOffset: 0, lastUpdateTimestamp: 0 }])
 })
 
+it("gives a group the start of an added queue, in which a new group has no offset", async () => {
+  await putTopic("grown", 2)
+  const queue = (queueId: number, consumerGroup = "early") => ({
+    topic: "grown",
+    consumerGroup,
+    queueId,
+    setZeroIfNotFound: "false"
+  })
+  expect((await root.call(15, { ...queue(0), commitOffset: 0 })).code).toBe(0)
+  await putTopic("grown", 3)
+  expect(await root.call(14, queue(2))).toMatchObject({ code: 0, extFields: { offset: "0" } })
+  for (const other of [queue(1), queue(2, "late")]) expect((await root.call(14, other)).code).toBe(22)
+})
+
+it("does not let even a superuser delete a connector's own topic", async () => {
+  await api("PUT", "connectors/kept", { type: "webhook", url: `http://127.0.0.1:${await freePort()}/`, filter: "kept/#" })
+  expect((await root.call(215, { topic: "connector.kept" })).remark).toContain("delete the connector instead")
+  expect(await api("GET", "topics/connector.kept")).toMatchObject({ mqttFilter: "kept/#" })
+})
+
 it("finds messages by key, id and place, also far from the end", async () => {
   await putTopic("found", 2)
   const sent = await root.send("found", "first", { KEYS: "one both", UNIQ_KEY: "ID1" })

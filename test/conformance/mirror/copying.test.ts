@@ -7,6 +7,7 @@ import mqtt from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from "vitest"
 import { buildBatch, codecs } from "../../../packages/kafka/test/support/batches.js"
 import { Broker, caughtUp, expectEqualLogs, type Log, stepsOf } from "../../support/MirrorSites.js"
+import { amqpAt } from "../../support/Pipelines.js"
 import { until } from "../../support/Until.js"
 import { type Fields, RawKafkaClient } from "../RawKafkaClient.js"
 
@@ -176,6 +177,19 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
 
     expect((await target.admin("POST", "mirrors/c/promote")).state).toBe("promoted")
     await until(async () => (await target.offset("c-stream", 0, -1)) === 2, "the rule writes")
+  })
+
+  it("cancels the consumers of a stream whose source gets another partition", async () => {
+    await source.createTopic("grown")
+    await mirror("grown")
+    await caughtUp(source, target, "grown")
+    const { channel } = await amqpAt(target.process.amqpPort)
+    await channel.assertQueue("grown", { arguments: { "x-queue-type": "stream" } })
+    await channel.prefetch(1)
+    const cancelled = () => new Promise((resolve) => channel.consume("grown", resolve))
+    const first = cancelled()
+    await source.admin("PATCH", "topics/grown", { partitions: 2 })
+    expect([await first, await cancelled()]).toEqual([null, null])
   })
 
   it("refuses local changes of the configs and partitions that it follows, until it is promoted", async () => {

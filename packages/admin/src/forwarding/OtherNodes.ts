@@ -46,6 +46,7 @@ import { joinLongLists } from "./joinLists.js"
 import { type Answered, textOf } from "./longAnswers.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "../http/ListOrder.js"
+import { AllNodesReader } from "../http/readFromAllNodes.js"
 import * as Portion from "../http/Portion.js"
 import { loadingReason, restoringReason, untilComplete } from "./untilComplete.js"
 import type { Resources } from "../Protocol.js"
@@ -240,6 +241,11 @@ export const make = (
         return responseOf({ ...own, body: JSON.stringify(sum?.(all, gap !== undefined) ?? together(all, limit, order)) })
       })
 
+    const summed = (asked: Asked, list: MergedList) =>
+      Effect.map(partsOf(asked, list), ({ value }) =>
+        value[0].status === 200 ? list.sum?.(value.map((answer) => parseWithBigInts(textOf(answer)))) : undefined
+      )
+
     /** Each group as its primary reports it. */
     const ofPrimaries = (asked: Asked) =>
       Effect.gen(function* () {
@@ -328,7 +334,10 @@ export const make = (
       }
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const list = lists.get(resource)
-      if (list?.sum !== undefined) return yield* request.method === "GET" ? listed(read, 0, false, list) : app
+      if (list?.sum !== undefined) {
+        if (request.method === "GET") return yield* listed(read, 0, false, list)
+        return yield* Effect.provideService(app, AllNodesReader, (url) => summed({ ...read, method: "GET", url }, list))
+      }
       const home = homes?.of(searchParams.get("tenant") ?? defaultTenant)
       const isElsewhere = resources.length === 0 && !served.has(resource) && others().length > 0
       if (!isTrial && list === undefined && home === undefined && !isElsewhere) return yield* app

@@ -1,13 +1,14 @@
 /**
- * What rules and connectors lose when a topic, a queue or an exchange is deleted or emptied. Only the definitions count, because other nodes
+ * What rules and connectors lose when a topic, a queue, an exchange, a user or a schema is deleted or emptied. Only the definitions count, because other nodes
  * may run the jobs.
  */
-import type { Image } from "@effectmq/metadata/core/image/Image"
+import { type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { lossByChange, type TopicChange } from "@effectmq/schemas/admin/topicLoss"
 import { type ConnectorOptions, connectors, ownTopicOf, ownTopicPrefix, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
-import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
+import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
+import { type Rule, type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 
@@ -26,7 +27,7 @@ const isAmong = (name: string | undefined, ...others: ReadonlyArray<string | und
 const jobsWhere = (
   image: Image,
   tenant: string,
-  isRule: (rule: { readonly sql: string; readonly actions: ReadonlyArray<RuleAction> }) => boolean,
+  isRule: (rule: Rule) => boolean,
   isConnector: (name: string, options: ConnectorOptions) => boolean
 ): ReadonlyArray<string> => [
   ...Definitions.list(image, rules, tenant).flatMap(({ name, value }) => (isRule(value) ? [`the rule ${name}`] : [])),
@@ -91,6 +92,37 @@ export const lossByDeletion = (tenant: string, what: string, place: Place) =>
       ...(writers.length === 0 ? [] : [`${what} is the destination of ${listed(writers)}.`])
     ]
     return sentences.length === 0 ? undefined : sentences.join(" ")
+  })
+
+export const lossByUserDeletion = (tenant: string, user: string) =>
+  Effect.map(Metadata, (metadata) => {
+    const image = metadata.image()
+    if (userOf(image, tenant, user) === undefined) return undefined
+    const mirrors = Definitions.list(image, clusterMirrors, tenant).flatMap(({ name, value }) =>
+      value.options.user === user && value.ending === undefined ? [`the mirror ${name}`] : []
+    )
+    const ownJobs = jobsWhere(
+      image,
+      tenant,
+      (rule) => rule.user === user,
+      (_, options) => options.user === user
+    )
+    const jobs = [...ownJobs, ...mirrors]
+    return jobs.length === 0 ? undefined : `Deleting the user ${user} stops ${listed(jobs)}.`
+  })
+
+/** A subject that SQL computes is not found. */
+export const lossBySubjectDeletion = (tenant: string, subject: string) =>
+  Effect.map(Metadata, (metadata) => {
+    const literal = RegExp.escape(subject.replaceAll("'", "''"))
+    const call = new RegExp(`(?i:schema_(?:de|en)code)\\s*\\(\\s*'${literal}'`)
+    const jobs = jobsWhere(
+      metadata.image(),
+      tenant,
+      ({ actions, sql }) => actions.some(({ schema }) => schema === subject) || call.test(sql),
+      (_, options) => "schema" in options && options.schema === subject
+    )
+    return jobs.length === 0 ? undefined : `The subject ${subject} is used by ${listed(jobs)}.`
   })
 
 export const lossByTrim = (topic: Topic) =>

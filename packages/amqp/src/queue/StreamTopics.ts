@@ -52,6 +52,8 @@ export interface OpenStream {
   readonly ownTopic?: string | undefined
   /** The filter whose MQTT messages come into the topic. */
   mqttFilter(): string | undefined
+  /** Whether a mirror has given the topic further partitions. */
+  isSplit(): boolean
   compression?(): TopicCompression | undefined
   /** Its arguments or policies say otherwise now. */
   configure(settings: QueueSettings): void
@@ -170,13 +172,14 @@ export class StreamTopics {
     return owner === this.nodeId ? undefined : owner
   }
 
-  /** `ended`: told when the topic was deleted. */
+  /** `ended` is called when the topic is deleted, and `changed` after any other change. */
   open(
     tenant: string,
     queue: string,
     settings: QueueSettings,
     engine: Topic["engine"],
-    ended: () => void
+    ended: () => void,
+    changed: () => void
   ): Effect.Effect<OpenStream, StorageError> {
     return Effect.gen({ self: this }, function* () {
       const topic = this.topicOf(tenant, queue) ?? (yield* this.create(tenant, queue, settings, engine))
@@ -190,7 +193,11 @@ export class StreamTopics {
       const partition = yield* this.partitions?.deduplicate?.(topic, 0, shard) ?? Effect.succeed(undefined)
       const handle = new TopicHandle(this.metadata, topic)
       if (handle.isClosed) return yield* deletedAgain(queue)
-      const stop = handle.watch({ changed: (after, before) => this.follow(after, before), closed: ended })
+      const follow = (after: Topic, before: Topic) => {
+        this.follow(after, before)
+        changed()
+      }
+      const stop = handle.watch({ changed: follow, closed: ended })
       this.watches.add(stop)
       if (handle.latest !== topic) this.follow(handle.latest, topic)
       let last = settings
@@ -202,6 +209,7 @@ export class StreamTopics {
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
         mqttFilter: () => handle.latest.mqttFilter,
+        isSplit: () => handle.latest.partitions > 1,
         compression: () => compressionOf(handle.latest),
         configure: (now) => {
           const change = retentionChange(last, now)
@@ -270,7 +278,7 @@ export class StreamTopics {
   private follow(topic: Topic, before: Topic): void {
     const { name, partitions, tenant } = topic
     if (partitions > before.partitions) {
-      const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
+      const warning = Effect.logWarning("the consumers of a stream are cancelled, because its topic now has several partitions")
       this.run(Effect.annotateLogs(warning, { tenant, name, partitions }))
     }
     this.run(Effect.ignoreCause(openPartition(this.engines, topic, 0), { log: "Debug" }))

@@ -16,6 +16,8 @@ import { systemTime } from "@effectmq/runtime/clock/Time"
 import { ownerOf } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantRetirement } from "@effectmq/metadata/views/TenantRetirement"
+import { Meters } from "@effectmq/metrics/Meters"
+import { storedGauge } from "@effectmq/metrics/StoredGauges"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
@@ -110,7 +112,8 @@ const activate = (engineName: EngineName, parts: Omit<HeldPorts, "run">) =>
       Effect.retry(Schedule.spaced(5000))
     )
     yield* Effect.forkScoped(Effect.interruptible(openStored))
-    return open
+    const blockedCount = () => heldByTenant.values().reduce((sum, { delayed }) => sum + delayed.blockedCount, 0)
+    return { open, blockedCount }
   })
 
 const findDelays = async (records: Buffer, { session: { budget } }: Call): Promise<ReadonlyArray<Delay> | BatchProblem> => {
@@ -149,6 +152,9 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
     }
     const writers = yield* makePartitionWriters
     const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)
+    storedGauge(yield* Meters, "effectmq_kafka_delayed_blocked", "Due Kafka records that the ACL holds back", () =>
+      groups.all().reduce((sum, { blockedCount }) => sum + blockedCount(), 0)
+    )
     const runPromise = Effect.runPromiseWith(yield* Effect.context<never>())
 
     /** The append of a batch can fail after its delayed records were stored, and those can fall due before the producer retries. */
@@ -162,9 +168,9 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
       { client, clientId }: Call
     ) =>
       Effect.gen(function* () {
-        const open = groups.get(ownerOf(metadata.image(), topic, partition)) ?? groups.all()[0]
-        if (open === undefined) return notStored
-        const held = yield* open(topic.tenant)
+        const group = groups.get(ownerOf(metadata.image(), topic, partition)) ?? groups.all()[0]
+        if (group === undefined) return notStored
+        const held = yield* group.open(topic.tenant)
         const { external, superuser, user } = client.principal
         const owner = user === undefined || superuser ? undefined : { user, clientId, external }
         // An idempotent producer's retry has the same ids, and so replaces the records that still wait.

@@ -27,6 +27,8 @@ export interface ExchangeDestination {
   readonly to: "exchange"
   readonly exchange: string
   readonly routingKey: string
+  /** A message that no queue takes fails as `invalid`. Only for a sender on the node that has the virtual host. */
+  readonly isMandatory?: boolean | undefined
 }
 
 /**

@@ -16,6 +16,8 @@ import {
 import { callerMay, callerPermissions, checkNotDenied, forbidden, principalIn } from "@effectmq/admin/callers/CallerRights"
 import { namesOf } from "@effectmq/admin/http/NamePages"
 import type { Resources } from "@effectmq/admin/Protocol"
+import { checkConsent } from "@effectmq/admin/callers/checkConsent"
+import { lossBySubjectDeletion } from "@effectmq/admin/topics/jobLoss"
 import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type * as Registry from "@effectmq/schemas/admin/Registry"
@@ -107,6 +109,7 @@ const check = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/
 const remove = Effect.fnUntraced(function* (request: RouteRequest<"DELETE /schemas/:subject">, version?: string) {
   const wished = yield* request.query()
   const [tenantId, name] = [yield* knownTenant(wished.tenant), yield* subject]
+  yield* checkConsent(wished, lossBySubjectDeletion(tenantId, name))
   const versions = yield* SchemaRegistry.remove(tenantId, name, { version, isPermanent: wished.permanent === "true" })
   yield* audited(tenantId, "schema-delete", name, `version ${versions.join(", ")}`)
   return done

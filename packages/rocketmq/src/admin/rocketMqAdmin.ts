@@ -31,6 +31,9 @@ export const rocketMqAdmin = (broker: Broker) =>
       "Pending delayed messages, retries and open transactions of RocketMQ",
       () => broker.consumers.homes().reduce((sum, { held }) => sum + held.delayed.count, 0)
     )
+    storedGauge(meters, "effectmq_rocketmq_held_blocked", "Due RocketMQ messages that the ACL holds back", () =>
+      broker.consumers.homes().reduce((sum, { held }) => sum + held.delayed.blockedCount, 0)
+    )
     const help = "Consumer lag in messages, by tenant and consumer group, for the RocketMQ groups with the highest lag"
     meters.gauges("effectmq_rocketmq_group_lag", help, () => lags.slice(0, laggingMax))
     const measure = Effect.map(localViews(broker), (views) => {

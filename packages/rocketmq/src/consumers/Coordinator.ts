@@ -62,7 +62,9 @@ export class Coordinator implements Calls<GroupCall> {
   }
 
   Position(call: CallOf<"Position">): Effect.Effect<number, ConsumerRefused> {
-    return Effect.succeed(this.positionOf(call))
+    const position = this.positionOf(call)
+    // If the partition has been trimmed, a pull at 0 is told where it begins.
+    return Effect.succeed(position < 0 && this.cursors.isAdded(call) ? 0 : position)
   }
 
   /** A lock is stored, so that it holds over a failover. */
@@ -183,7 +185,9 @@ export class Coordinator implements Calls<GroupCall> {
 
   private moved(place: CursorPlace & { readonly offset: number }): Cursor | undefined {
     const cursor = this.cursors.findOrAdd(place)
-    return cursor && moveCursor(cursor, place.offset)
+    if (cursor === undefined) return undefined
+    cursor.topicPartitions ??= topicWithId(this.ports.metadata.image(), this.tenant, place.topic, place.topicId)?.partitions
+    return moveCursor(cursor, place.offset)
   }
 
   private readerOf({ group, topic: name, topicId }: CallOf<"Receive">): Effect.Effect<SharedReader, ConsumerRefused> {

@@ -35,6 +35,8 @@ export interface Cursor extends CursorPlace {
   lockedAtMs: number
   /** Part of the source ids of its dead letters, so that a record which the group reads again can become a dead letter again. */
   pass?: number | undefined
+  /** The number of partitions that the topic had when the group got its first position here. */
+  topicPartitions?: number | undefined
 }
 
 type Done = (error: StorageError | undefined) => void
@@ -70,16 +72,16 @@ const newCursor = ({ group, partition, topic, topicId }: CursorPlace): Cursor =>
 
 const codec: StateCodec<Cursor> = {
   append: (builder, key, cursor, nowMs) => {
-    const { lockedBy, pass, topic } = cursor
-    const value: typeof CursorState.Type = { topic, ...stateOf(cursor), lockedBy, pass }
+    const { lockedBy, pass, topic, topicPartitions } = cursor
+    const value: typeof CursorState.Type = { topic, ...stateOf(cursor), lockedBy, pass, topicPartitions }
     builder.append(nowMs, key, Buffer.from(JSON.stringify(value)))
   },
   read: ({ value }, key) => {
-    const { end, lockedBy, pass, runs, topic } = parseChecked(CursorState, value as Buffer)
+    const { end, lockedBy, pass, runs, topic, topicPartitions } = parseChecked(CursorState, value as Buffer)
     const colon = key.indexOf(":")
     const [topicId, partition] = key.slice(0, colon).split("/").map(Number) as [number, number]
     const cursor = newCursor({ group: key.slice(colon + 1), topic, topicId, partition })
-    return Object.assign(cursor, { state: { end, runs }, lockedBy, lockedAtMs: performance.now(), pass })
+    return Object.assign(cursor, { state: { end, runs }, lockedBy, lockedAtMs: performance.now(), pass, topicPartitions })
   }
 }
 
@@ -123,6 +125,15 @@ export class Cursors {
 
   find(place: CursorPlace): Cursor | undefined {
     return this.byKey.get(keyOf(place))
+  }
+
+  /** Whether the partition was added after the group had begun to read the topic. All its records are then new to the group. */
+  isAdded(place: CursorPlace): boolean {
+    for (let partition = 0; partition < place.partition; partition++) {
+      const count = this.find({ ...place, partition })?.topicPartitions
+      if (count !== undefined && count <= place.partition) return true
+    }
+    return false
   }
 
   /** undefined: there is no room for another. */

@@ -218,7 +218,9 @@ export class SharedReader {
       if (cursor === undefined) return yield* noRoom.forOffset
       if (cursor.leases !== undefined) return [cursor, cursor.leases] as const
       const ends = yield* this.ports.Read({ ...placeOf(this.topic, partition), ...endsOnly })
-      if (cursor.state.end < 0) moveCursor(cursor, this.ports.rules.firstOffset(ends))
+      if (cursor.state.end < 0)
+        moveCursor(cursor, this.cursors.isAdded(cursor) ? ends.startOffset : this.ports.rules.firstOffset(ends))
+      cursor.topicPartitions ??= this.topic.partitions
       // The log has lost its end, or, in memory, all of it.
       if (cursor.state.end > ends.endOffset) moveCursor(cursor, ends.startOffset)
       yield* this.cursors.save([cursor])

@@ -4,6 +4,7 @@
 import { AdminError, audited, badRequest, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
+import { readFromAllNodes } from "@effectmq/admin/http/readFromAllNodes"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -58,6 +59,16 @@ const checkOwnDeadLetters = (tenantId: string, name: string) =>
     return Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
   })
 
+/** A node answers for a rule only once it has the current definition and has loaded the engine. */
+const showRule = handle(ruleRoutes, "GET /rules/:name", function* () {
+  const rule = yield* named(rules)
+  yield* (yield* NodeRules).load
+  return ok(yield* viewOf(rule))
+})
+
+/** A rule on an MQTT filter would miss the messages that another node acknowledges before it runs the rule. */
+const untilAllNodesRun = (tenantId: string, name: string) => readFromAllNodes("rules", tenantId, name)
+
 const putRule = handle(ruleRoutes, "PUT /rules/:name", function* (request) {
   const { before, keepsPause, name, tenantId } = yield* target(rules)
   const { start, ...given } = yield* request.body()
@@ -76,6 +87,7 @@ const putRule = handle(ruleRoutes, "PUT /rules/:name", function* (request) {
   const unchanged = new Map(conditions.flat().map((step) => [step.name, step])).values()
   yield* write(tenantId, Definitions.put(rules, name, { ...wished, ...run }, before?.revision ?? 0), ...unchanged)
   yield* audited(tenantId, "rule-put", name)
+  if (rule.query.sources.some(({ is }) => is !== "topic" && is !== "queue")) yield* untilAllNodesRun(tenantId, name)
   return ok(yield* viewOf(yield* found(rules, tenantId, name)))
 })
 
@@ -84,6 +96,7 @@ const pause = (isPaused: boolean) =>
     const { name, revision, tenant: tenantId, value } = yield* named(rules)
     yield* write(tenantId, Definitions.put(rules, name, { ...value, isPaused }, revision))
     yield* audited(tenantId, isPaused ? "rule-pause" : "rule-resume", name)
+    if (!isPaused) yield* untilAllNodesRun(tenantId, name)
     return done
   })
 
@@ -111,7 +124,7 @@ const listRules = handle(ruleRoutes, "GET /rules", function* () {
 
 export const handlers = [
   listRules,
-  handle(ruleRoutes, "GET /rules/:name", () => Effect.map(Effect.flatMap(named(rules), viewOf), ok)),
+  showRule,
   putRule,
   deleteRule,
   tryRule,

@@ -8,6 +8,7 @@
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
@@ -36,6 +37,8 @@ export interface Origin {
   readonly chain: Chain
   /** It is stored, and nobody can be refused any more. */
   readonly isAccepted: boolean
+  /** Its source deletes it once the rule is done, so an output that no queue takes must not count as delivered. */
+  readonly isOnlyCopy?: boolean
   /** Its source limits how many messages are under way, so it waits for room. A refusal would make the source repeat the others too. */
   readonly waitsForRoom?: boolean
   /** The node has stopped reading there: nobody waits. */
@@ -163,6 +166,7 @@ export class RunningRule {
         outputIds: idsOf?.(),
         chain,
         isAccepted: true,
+        isOnlyCopy: idsOf === undefined,
         waitsForRoom: true,
         isAbandoned: isOver
       })
@@ -259,7 +263,10 @@ export class RunningRule {
   /** Answers why the destination will never take it. */
   private async send(outgoing: Outgoing, index: number, origin: Origin): Promise<string | undefined> {
     const { job } = this
-    const { destination, isFixed, isForConnector } = outgoing
+    const { destination: given, isFixed, isForConnector } = outgoing
+    // `amq.topic` is the way to MQTT's subscribers, for whom it is normal to be absent.
+    const isMandatory = origin.isOnlyCopy === true && given.to === "exchange" && given.exchange !== sharedExchange
+    const destination = isMandatory ? { ...given, isMandatory } : given
     const sourceId = origin.outputIds?.(this.compiled.outputKeyOf(index))
     const content = sourceId === undefined ? outgoing.content : { ...outgoing.content, sourceId }
     const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender

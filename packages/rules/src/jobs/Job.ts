@@ -27,6 +27,7 @@ import type { SourceLayout } from "../definitions/core/copyMarks.js"
 import type { Environment } from "../core/Frame.js"
 import type { Tally } from "./core/Tally.js"
 import { verifiedChain } from "./chains.js"
+import { deadLetterParts } from "./deadLetterParts.js"
 import { type DeadLetterTopic, ownDeadLettersOfRule } from "./deadLetterTopics.js"
 import { type Letter, Outage } from "../Connector.js"
 import type { JobKind, Tallies } from "./Tallies.js"
@@ -243,10 +244,14 @@ export class Job {
     await this.create(topic)
     const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
     const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
-    const content = { payload: value, headers: all, isDurable: true, sourceId }
+    const parts = deadLetterParts({ payload: value, headers: all, isDurable: true, sourceId })
     const sender: Sender = { ...(topic.isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
-    const failure = await this.publish({ to: "topic", topic: topic.name, key }, content, sender)
-    if (failure !== undefined) throw outageOfFailure("a dead letter cannot be stored", failure)
+    // Without a key, the parts would be spread over the partitions.
+    const partition = parts.length > 1 && key === undefined ? 0 : undefined
+    for (const part of parts) {
+      const failure = await this.publish({ to: "topic", topic: topic.name, key, partition }, part, sender)
+      if (failure !== undefined) throw outageOfFailure("a dead letter cannot be stored", failure)
+    }
     this.tally.deadLetters++
     this.tally.failed++
   }

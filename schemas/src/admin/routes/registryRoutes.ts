@@ -10,7 +10,7 @@ import { operator, viewer } from "../Route.js"
 const query = Queries.TenantQuery
 
 const DeleteQuery = Schema.Struct({
-  ...Queries.TenantQuery.fields,
+  ...Queries.ConsentQuery.fields,
   permanent: Schema.optional(Schema.Literals(["true", "false"]))
 })
 

@@ -89,7 +89,8 @@ export const schemas: Kind = {
         )
         return { details, run: () => register(subject, compatibility, missing) }
       }),
-      remove: (subject) => () => admin("DELETE /schemas/:subject", { params: { subject }, query })
+      remove: (subject) => (consent) =>
+        admin("DELETE /schemas/:subject", { params: { subject }, query: { ...query, ...consent } })
     })
   }
 }

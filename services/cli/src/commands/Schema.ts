@@ -19,7 +19,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, type AdminTarget, call } from "../adminClient/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import { confirmLoss, yes } from "../options/confirmation.js"
+import { confirmLoss, withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { perform } from "../adminClient/perform.js"
 import { nameOptions, namesQuery } from "../options/NameOptions.js"
@@ -130,10 +130,12 @@ const remove = Command.make(
       if (options.permanent)
         yield* confirmLoss(options, `${what} will be deleted for good, so records that use it can no longer be decoded.`)
       const { subject } = options
-      const query = { permanent: `${options.permanent}` } as const
-      yield* one === undefined
-        ? call(options, "DELETE /schemas/:subject", { params: { subject }, query })
-        : call(options, "DELETE /schemas/:subject/versions/:version", { params: { subject, version: one }, query })
+      yield* withConsent(options, (consent) => {
+        const query = { permanent: `${options.permanent}`, ...consent } as const
+        return one === undefined
+          ? call(options, "DELETE /schemas/:subject", { params: { subject }, query })
+          : call(options, "DELETE /schemas/:subject/versions/:version", { params: { subject, version: one }, query })
+      })
       yield* done(options.json, `${what} is deleted${options.permanent ? " for good" : "; its ids can still be read"}.`)
     })
 ).pipe(Command.withDescription("delete a subject or a version"))

@@ -165,7 +165,9 @@ const OneSubject = ({ subject }: { readonly subject: string }) => {
             <Act
               label={isDeleted ? "Delete permanently" : "Delete"}
               question={`Delete ${short(subject)}? ${isDeleted ? "Records that use its ids can no longer be decoded." : "Its ids can still be read."}`}
-              act={() => call(["schemas", subject], { method: "DELETE", query: { permanent: String(isDeleted) } })}
+              act={(consent) =>
+                call(["schemas", subject], { method: "DELETE", query: { permanent: String(isDeleted), ...consent } })
+              }
               done={() => location.assign("#/schemas")}
             />
           </div>

@@ -4,6 +4,7 @@
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
 import { checkConsent } from "@effectmq/admin/callers/checkConsent"
 import { handle } from "@effectmq/admin/http/handle"
+import { readFromAllNodes } from "@effectmq/admin/http/readFromAllNodes"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import {
   AdminError,
@@ -23,7 +24,7 @@ import type { Resources } from "@effectmq/admin/Protocol"
 import { randomId } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type MirrorView, showsLoss } from "@effectmq/schemas/admin/Mirrors"
+import { MirrorView, showsLoss } from "@effectmq/schemas/admin/Mirrors"
 import { mirrorRoutes } from "@effectmq/schemas/admin/routes/mirrorRoutes"
 import { type ClusterMirror, clusterMirrors, isMirrorPaused, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
@@ -76,7 +77,6 @@ const update = (
     return Effect.succeed({ steps: [step], result: undefined })
   }).pipe(Effect.mapError((error) => (error instanceof AdminError ? error : ofMetadata(error))))
 
-/** The view has the lag of this node's partitions. */
 const lossByDeletion = (view: MirrorView): string | undefined => {
   if (!showsLoss(view)) return undefined
   const reason = view.topics.some(({ lag }) => lag > 0) ? "lacks records of its source" : "allows clients that its source refuses"
@@ -164,7 +164,11 @@ export const mirrorResources = (
   const remove = handle(mirrorRoutes, "DELETE /mirrors/:name", function* (request) {
     const query = yield* request.query()
     const mirror = yield* found(yield* knownTenant(query.tenant), request.params.name)
-    yield* checkConsent(query, Effect.map(viewOf(mirror), lossByDeletion))
+    // Each node knows only the lag of its own partitions.
+    const whole = Effect.flatMap(readFromAllNodes("mirrors", mirror.tenant, mirror.name), (summed) =>
+      Schema.is(MirrorView)(summed) ? Effect.succeed(summed) : viewOf(mirror)
+    )
+    yield* checkConsent(query, Effect.map(whole, lossByDeletion))
     yield* update(mirror, (current) =>
       current === undefined || current.value.isPromoted === true ? null : { ...current.value, ending: "delete" }
     )

@@ -7,8 +7,8 @@
 import type { KeyFilters } from "../../topics/core/KeyFilterTree.js"
 import { matchesFilter } from "../../topics/core/TopicFilter.js"
 
-/** Bounds the work that subscribers can cause for one message. */
-const dottedFiltersMax = 64
+/** Bounds the copies that subscribers can cause of one message. */
+const topicsMax = 64
 
 /** Joins the words as the filter's levels do. */
 const spelledAs = (filter: string, words: ReadonlyArray<string>): string => {
@@ -30,10 +30,11 @@ export const topicsOfKey = (
   const topics: Array<string> = []
   const isReached = (filter: string): boolean => topics.some((topic) => matchesFilter(filter, topic))
   // A topic with more dots also suits the wider filters that have only its first dots.
-  const spelled = [...dotted].slice(0, dottedFiltersMax).map((filter) => ({ filter, dots: filter.split(".").length }))
+  const spelled = [...dotted].map((filter) => ({ filter, dots: filter.split(".").length }))
   for (const { filter } of spelled.sort((left, right) => right.dots - left.dots)) {
+    if (isReached(filter)) continue
     const topic = spelledAs(filter, words)
-    if (!isReached(filter) && mayPublish(topic)) topics.push(topic)
+    if (mayPublish(topic) && topics.push(topic) === topicsMax) break
   }
   if (topics.length === 0) return undefined
   return trees.every((tree) => tree.filtersOf(plainTopic).every(isReached)) ? topics : [plainTopic, ...topics]

@@ -17,6 +17,7 @@
  */
 import { type AclOperation, type AclRule, anonymousUser } from "@effectmq/schemas/metadata/AclRule"
 import { canonicalName, commonNameIn } from "@effectmq/schemas/metadata/DistinguishedName"
+import { ruleOfDeadLetterTopic } from "@effectmq/schemas/metadata/Rule"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "../../core/Address.js"
 import {
@@ -234,9 +235,16 @@ const deniesSomeTopic = (rules: ReadonlyArray<SubjectRule>, action: "publish" | 
 const mayHoldDenied = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe", topic: string): boolean =>
   holdsCopies(topic) && deniesSomeTopic(rules, action)
 
-/** Nor does an allow rule that matches them only by a wildcard or a placeholder, unless it allows every topic. */
+/** The text with which an allow rule must begin to name a topic that holds messages of other topics. It is undefined for any other topic. */
+const prefixOfCopies = (topic: string): string | undefined => {
+  if (holdsCopies(topic)) return "."
+  return ruleOfDeadLetterTopic(topic) === undefined ? undefined : "rule."
+}
+
+/** An allow rule that matches such a topic only by a wildcard or a placeholder does not open it, unless it allows every topic. */
 const isTooWide = (rules: ReadonlyArray<SubjectRule>, rule: AclRule, action: "publish" | "subscribe", topic: string): boolean => {
-  if (rule.effect === "deny" || rule.filter.startsWith(".") || !holdsCopies(topic)) return false
+  const prefix = rule.effect === "deny" ? undefined : prefixOfCopies(topic)
+  if (prefix === undefined || rule.filter.startsWith(prefix)) return false
   const earlier = rules.slice(
     0,
     rules.findIndex((one) => one.rule === rule)

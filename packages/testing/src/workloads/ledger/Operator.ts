@@ -1,5 +1,5 @@
 /**
- * Sets up the users, topics and rules of the ledger's workload, and changes them while messages are under way.
+ * Sets up the users, topics, rules and connectors of the ledger's workload, and changes them while messages are under way.
  * Each change but the rotation of a user is undone after a while. None of them asks the broker to discard a message.
  */
 import { createHash } from "node:crypto"
@@ -7,6 +7,7 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { defaultTenant as tenant } from "@effectmq/schemas/Ids"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { connectors, type OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { type Rule, ruleDeadLetterTopicOf, rules } from "@effectmq/schemas/metadata/Rule"
 import * as Effect from "effect/Effect"
@@ -19,6 +20,7 @@ export const names = {
   outputs: "outputs",
   journal: "journal",
   work: "work",
+  shovelled: "shovelled",
   inbox: "inbox",
   expiring: "expiring",
   expired: "expired",
@@ -60,6 +62,12 @@ const putRule = (name: RuleName, changes: Partial<Rule> = {}): Step => {
   const actions = [{ to: "topic", topic: names.outputs, payload: "${payload}" }] as const
   const rule = { sql, actions, user: names.runner, run: name, startOffsets: {}, ...changes }
   return Definitions.change(tenant, [Definitions.put(rules, name, rule)])
+}
+
+/** A shovel between two local queues is the only connector that needs no other system. */
+const putConnector = (changes: Partial<OptionsOf<"shovel">> = {}): Step => {
+  const options = { type: "shovel", from: { queue: names.shovelled }, to: { queue: names.inbox }, ...changes } as const
+  return Definitions.change(tenant, [Definitions.put(connectors, "shovel", { options, run: "shovel", startOffsets: {} })])
 }
 
 type Change = readonly [make: Step, undo: Step]
@@ -105,7 +113,9 @@ const changes: Readonly<Record<string, Change>> = {
   "missing destination": ofRules(ruleNames, { actions: [{ to: "queue", queue: "missing", payload: "${payload}" }] }),
   "full destination": ofRules(ruleNames, { actions: [{ to: "queue", queue: names.inbox, payload: "${payload}" }] }),
   // A paused rule on a filter is no subscriber, so the broker owes it nothing.
-  "paused rules": ofRules(["queue", "topic"], { isPaused: true })
+  "paused rules": ofRules(["queue", "topic"], { isPaused: true }),
+  "paused connector": [putConnector({ isPaused: true }), putConnector()],
+  "missing destination of the connector": [putConnector({ to: { exchange: "missing" } }), putConnector()]
 }
 
 export class Operator {
@@ -129,6 +139,11 @@ export class Operator {
       ...ruleNames.map((name) => putRule(name))
     ]
     for (const step of steps) await insist(this.run, step)
+  }
+
+  /** A shovel would declare its queues with other arguments, so this follows their declaration. */
+  async startConnector(): Promise<void> {
+    await insist(this.run, putConnector())
   }
 
   /** Goes through the changes in a random order, again and again, while the clients write. */

@@ -1,5 +1,5 @@
 /**
- * Sends messages through rules, bindings, delays and dead letters, while `Operator` changes users, rights, quotas, destinations and rules.
+ * Sends messages through rules, connectors, bindings, delays and dead letters, while `Operator` changes users, rights, quotas, destinations and jobs.
  * Every acknowledged message must end as delivered, stored, dead-lettered or expired.
  */
 import { topicOf } from "@effectmq/metadata/core/image/Image"
@@ -47,6 +47,7 @@ const waysOfVersion5: ReadonlyArray<MqttWay> = [
 
 const amqpWays: ReadonlyArray<Way & { readonly exchange: string; readonly key: string }> = [
   { name: "rule on a queue", exchange: "", key: names.work, fates: ruled },
+  { name: "connector on a queue", exchange: "", key: names.shovelled, fates: delivered },
   { name: "binding from AMQP", exchange: "amq.topic", key: "bound.amqp", fates: delivered },
   { name: "delayed by AMQP", exchange: names.later, key: names.inbox, fates: delivered },
   { name: "time to live", exchange: "", key: names.expiring, fates: ["expired"] }
@@ -57,6 +58,7 @@ const declare = async (connection: AmqpConnection): Promise<void> => {
   // Its reader's connections fail often, and the delivery limit is a user's request to drop a message.
   const unlimited = { "x-delivery-limit": -1 }
   await connection.declare(names.work, "quorum", { more: unlimited })
+  await connection.declare(names.shovelled, "quorum", { more: unlimited })
   await connection.declare(names.expired, "quorum", { more: unlimited })
   await connection.declare(names.inbox, "quorum", { more: { ...refusing, ...unlimited, "x-max-length": 8 } })
   const deadLetters = {
@@ -91,6 +93,7 @@ class LedgerClients {
       await prepared
       if (!this.isReady) {
         await declare(await AmqpConnection.open(client, "/", operator.applicationUser))
+        await operator.startConnector()
         await run.world.sleep(spreadMs)
         this.isReady = true
         operator.keepChanging().catch((error) => run.world.fail(error))
