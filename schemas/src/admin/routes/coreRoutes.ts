@@ -123,11 +123,13 @@ export const coreRoutes = {
   "GET /config": viewer("Every key with its value and where it came from", { answer: Config.ConfigList }),
   "GET /config/:key": viewer("One key", { answer: Config.ConfigEntry }),
   "PUT /config/:key": administrator("Sets a dynamic key for the whole cluster", {
+    scope: "cluster",
     query: Queries.ConsentQuery,
     body: Config.PutConfigBody,
     answer: Config.ConfigEntry
   }),
   "DELETE /config/:key": administrator("Unsets it; returns the value that then applies", {
+    scope: "cluster",
     query: Queries.ConsentQuery,
     answer: Schema.NullOr(Config.ConfigEntry)
   }),
