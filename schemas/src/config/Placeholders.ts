@@ -46,6 +46,8 @@ export const resolvePlaceholders = (given: unknown, context: PlaceholderContext)
   }
   const resolved = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(resolved)
+    // Bytes must stay bytes, because an error recognizes them as a possible key and hides them.
+    if (ArrayBuffer.isView(value)) return value
     if (isObject(value)) return Object.fromEntries(Object.entries(value).map(([field, one]) => [field, resolved(one)]))
     if (typeof value !== "string") return value
     if (isSecret && foreignPlaceholder.test(value.trim())) problems.push(supported)
