@@ -47,6 +47,8 @@ export const reservedEnvironmentNames: Readonly<Record<string, string>> = {
   EFFECTMQ_CONFIG: "path of the configuration file, where `--config` is not given",
   EFFECTMQ_PARTS: "path of the module with your own parts, where `--parts` is not given",
   EFFECTMQ_ADMIN_URL: "admin API URL for the command line, such as http://127.0.0.1:9644",
+  EFFECTMQ_ADMIN_PINNED_CERT_FILE:
+    "PEM file of the only certificate that the command line accepts from the admin API, under any host name",
   EFFECTMQ_ADMIN_PASSWORD: "password of the user that `effectmq mcp --user` signs in as",
   EFFECTMQ_MQTT_URL: "broker URL for `effectmq pub` and `effectmq sub`, such as mqtt://127.0.0.1:1883"
 }

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import { adminEndpoint } from "../src/clients/adminEndpoint.js"
 import { requestJson } from "../src/clients/Http.js"
-import { clientsTlsPath } from "../src/core/BrokerSettings.js"
+import { clientsTlsPath, nodesTlsPath } from "../src/core/BrokerSettings.js"
 import type { Pod } from "../src/core/Objects.js"
 import { brokerContainer } from "../src/core/Resources.js"
 
@@ -17,7 +17,10 @@ const fixture = (name: string) =>
 const podWith = (...args: ReadonlyArray<string>): Pod => ({
   kind: "Pod",
   metadata: { name: "mq-1-0" },
-  spec: { containers: [{ name: brokerContainer, args }], volumes: [{ name: "clients-tls", secret: { secretName: "tls" } }] },
+  spec: {
+    containers: [{ name: brokerContainer, args }],
+    volumes: ["clients-tls", "nodes-tls"].map((name) => ({ name, secret: { secretName: "tls" } }))
+  },
   status: { podIP: "127.0.0.1" }
 })
 
@@ -46,4 +49,9 @@ it("sends the token over TLS to a pod that has a certificate, and only if the po
 
 it("uses the plain port of a pod without a certificate", async () => {
   expect((await Effect.runPromise(endpointOf(podWith(), ""))).url).toBe("http://127.0.0.1:9644")
+})
+
+it("uses the TLS port of a pod that has only the nodes' certificate", async () => {
+  const pod = podWith(`admin.tls.certFile=${nodesTlsPath}/tls.crt`)
+  expect((await Effect.runPromise(endpointOf(pod, fixture("server.pem")))).url).toBe("https://127.0.0.1:9643")
 })

@@ -7,7 +7,7 @@ import { defaults, environmentNameOf } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import { HttpClient } from "effect/http/HttpClient"
 import type { Scope } from "effect/Scope"
-import { clientsTlsPath, isLoopback } from "../core/BrokerSettings.js"
+import { clientsTlsPath, isLoopback, nodesTlsPath } from "../core/BrokerSettings.js"
 import { adminPort } from "../core/Names.js"
 import type { KubeObject, Pod } from "../core/Objects.js"
 import { brokerContainer } from "../core/Resources.js"
@@ -19,6 +19,11 @@ export interface AdminEndpoint {
 }
 
 export type SecretReader = (name: string) => Effect.Effect<KubeObject | undefined, RequestFailed>
+
+const volumeNamesByCertFile = new Map([
+  [`${clientsTlsPath}/tls.crt`, "clients-tls"],
+  [`${nodesTlsPath}/tls.crt`, "nodes-tls"]
+])
 
 const hostOf = ({ status }: Pod): string => {
   const ip = status?.podIP ?? ""
@@ -43,10 +48,10 @@ const clientTrusting = (certificate: X509Certificate) =>
 
 export const adminEndpoint = (pod: Pod, readSecret: SecretReader): Effect.Effect<AdminEndpoint, RequestFailed, HttpClient> =>
   Effect.gen(function* () {
-    const name = pod.spec?.volumes?.find((volume) => volume.name === "clients-tls")?.secret?.secretName
-    const offersTls =
-      settingOf(pod, "admin.tls.certFile") === `${clientsTlsPath}/tls.crt` && !isLoopback(settingOf(pod, "admin.tls.host"))
-    if (name === undefined || !offersTls) return { url: plainUrlOf(pod), client: Effect.succeed(yield* HttpClient) }
+    const volumeName = volumeNamesByCertFile.get(settingOf(pod, "admin.tls.certFile") ?? "")
+    const name = pod.spec?.volumes?.find((volume) => volume.name === volumeName)?.secret?.secretName
+    if (name === undefined || isLoopback(settingOf(pod, "admin.tls.host")))
+      return { url: plainUrlOf(pod), client: Effect.succeed(yield* HttpClient) }
     const secret = yield* readSecret(name)
     const certificate = yield* Effect.try({
       try: () => new X509Certificate(secret?.data?.["tls.crt"] ?? ""),

@@ -3,6 +3,7 @@
  */
 import { environmentNameOf } from "@effectmq/schemas/config/Settings"
 import { tokenSource } from "./AdminTokens.js"
+import { brokerSettings } from "./BrokerSettings.js"
 import { adminPort, hostName } from "./Names.js"
 import { type Condition, type Container, type CronJob, condition, literal, type PodTemplate, setFlags } from "./Objects.js"
 import { overridden } from "./PodOverride.js"
@@ -19,6 +20,7 @@ import {
 import type { Member } from "./Roster.js"
 
 const caPath = "/etc/effectmq/backup-ca"
+const adminCertificatePath = "/etc/effectmq/admin-certificate"
 
 /** The settings that give a node its identity. A restore without a Secret uses them. */
 const identityKeys = ["accessKeyId", "secretAccessKey", "credentialsFile", "credentialsProfile", "instanceUrl"].map(
@@ -46,20 +48,36 @@ const accessTo = ({ caSecret, credentialsSecret, endpoint, pathStyle, region }: 
   }
 }
 
+/** What a container needs to reach the nodes' admin API. It gets their certificate, but not the private key. */
+const accessToNodes = (cluster: ClusterResource) => {
+  const { adminTls } = brokerSettings(cluster)
+  const [scheme, port] = adminTls === undefined ? ["http", adminPort] : ["https", adminTls.port]
+  const urlOf = (member: Member) => `${scheme}://${hostName(cluster, member)}:${port}`
+  if (adminTls === undefined) return { urlOf, env: [], volumeMounts: [], volumes: [] }
+  const name = "admin-certificate"
+  return {
+    urlOf,
+    env: [{ name: "EFFECTMQ_ADMIN_PINNED_CERT_FILE", value: `${adminCertificatePath}/tls.crt` }],
+    volumeMounts: [{ name, mountPath: adminCertificatePath }],
+    volumes: [{ name, secret: { secretName: adminTls.secretName, items: [{ key: "tls.crt", path: "tls.crt" }] } }]
+  }
+}
+
 export const backupJobSpec = (cluster: ClusterResource, backup: BackupSpec, members: ReadonlyArray<Member>) => {
   const { metadata, spec } = cluster
   const { args, env, volumeMounts, volumes } = accessTo(backup)
+  const admin = accessToNodes(cluster)
   // A restore uses the metadata of the last node, which must be a voter.
   const nodes = members
     .filter(({ phase, pool }) => hasVolume(pool) && (phase === "member" || phase === "draining"))
     .toSorted((one, other) => Number(votes(one.pool)) - Number(votes(other.pool)))
-    .flatMap((member) => ["--node", `http://${hostName(cluster, member)}:${adminPort}`])
+    .flatMap((member) => ["--node", admin.urlOf(member)])
   const container: Container = {
     name: brokerContainer,
     image: spec.image,
     args: ["backup", literal(backup.url), "--keep", String(backup.keep), ...nodes, ...args],
-    env: [tokenSource(cluster), ...env],
-    volumeMounts,
+    env: [tokenSource(cluster), ...admin.env, ...env],
+    volumeMounts: [...admin.volumeMounts, ...volumeMounts],
     securityContext: containerSecurity,
     terminationMessagePolicy: "FallbackToLogsOnError"
   }
@@ -73,7 +91,7 @@ export const backupJobSpec = (cluster: ClusterResource, backup: BackupSpec, memb
       ...(backup.credentialsSecret === undefined && { serviceAccountName: spec.podTemplate?.spec?.serviceAccountName }),
       imagePullSecrets: spec.imagePullSecrets,
       securityContext: spec.podTemplate?.spec?.securityContext ?? podSecurity,
-      volumes,
+      volumes: [...admin.volumes, ...volumes],
       containers: [container]
     }
   }

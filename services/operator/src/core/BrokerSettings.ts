@@ -9,6 +9,7 @@ import { isRecord, mergeByKey, type Variable } from "./Objects.js"
 import { brokerContainerOf, type ClusterResource, type ClusterSpec } from "./Resources.js"
 
 export const clientsTlsPath = "/etc/effectmq/clients-tls"
+export const nodesTlsPath = "/etc/effectmq/nodes-tls"
 
 /** As `--set` takes them. */
 export type Flags = Readonly<Record<string, string>>
@@ -84,6 +85,8 @@ export interface BrokerSettings {
   readonly clientPorts: ReadonlyArray<Port>
   /** The ports of the schema registry and RabbitMQ's HTTP API. */
   readonly httpPorts: ReadonlyArray<Port>
+  /** Set if other pods can reach the admin API over TLS, with the certificate in this Secret. */
+  readonly adminTls: { readonly secretName: string; readonly port: number } | undefined
   readonly stopTimeoutSeconds: number
 }
 
@@ -133,7 +136,19 @@ const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings =>
   const [rocketMq, ...more] = clientPorts.filter(({ name }) => name.startsWith("rocketmq"))
   if (rocketMq !== undefined && more.length === 0)
     setDefault("rocketmq.advertised.address", `${metadata.name}.${metadata.namespace}.svc:${rocketMq.port}`)
-  return { flags, clientPorts, httpPorts: portsOf(http), stopTimeoutSeconds: Number(setting("cluster.stopTimeoutSeconds")) }
+  // The nodes' certificate protects the requests of the operator and the backup job. It does not name a Service, so it adds no port to one.
+  const nodesSecret =
+    (flags["admin.tls.certFile"] ?? variableOf("admin.tls.certFile")) === undefined ? spec.tls?.nodesSecret : undefined
+  if (nodesSecret !== undefined) Object.assign(flags, keyPair("admin", nodesTlsPath))
+  const secretName = isLoopback(setting("admin.tls.host")) ? undefined : (spec.tls?.clientsSecret ?? nodesSecret)
+  const adminTls = secretName === undefined ? undefined : { secretName, port: Number(setting("admin.tls.port")) }
+  return {
+    flags,
+    clientPorts,
+    httpPorts: portsOf(http),
+    adminTls,
+    stopTimeoutSeconds: Number(setting("cluster.stopTimeoutSeconds"))
+  }
 }
 
 const derivedByCluster = new WeakMap<ClusterResource, BrokerSettings>()

@@ -3,7 +3,7 @@
  */
 import { tokenSource } from "./AdminTokens.js"
 import { withRestore } from "./Backups.js"
-import { brokerSettings, clientsTlsPath, keyPair } from "./BrokerSettings.js"
+import { brokerSettings, clientsTlsPath, keyPair, nodesTlsPath } from "./BrokerSettings.js"
 import {
   adminPort,
   clusterSelector,
@@ -22,7 +22,6 @@ import { containerSecurity, podSecurity } from "./PodSecurity.js"
 import { brokerContainer, type ClusterResource, hasVolume, rolesByPool, serves, votes } from "./Resources.js"
 import { labelNames, type Member } from "./Roster.js"
 
-const nodesTlsPath = "/etc/effectmq/nodes-tls"
 /** The time that a node needs to stop after it has waited for `cluster.stopTimeoutSeconds`. */
 const graceMarginSeconds = 15
 const graceSecondsMin = 60
