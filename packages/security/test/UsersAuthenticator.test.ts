@@ -217,13 +217,14 @@ describe("UsersAuthenticator", () => {
     ])
   )
 
-  it.live("refuses a certificate without a user, also where anonymous clients may come, unless it brings a password", () =>
+  it.live("takes a certificate without a user for no login, unless it brings a password", () =>
     inWorld({ useCertificateCommonName: true, allowAnonymous: true }, ({ authenticator: { authenticate, holds }, metadata }) =>
       Effect.gen(function* () {
         yield* addUser(metadata, "anna", "right")
         const certificate = { certificateCommonName: "meter" }
-        for (const given of [credentials(undefined, undefined, certificate), credentials("anna", "", certificate)])
-          expect(yield* outcome(authenticate(given))).toBe("not-authorized")
+        for (const name of [undefined, "meter"])
+          expect(yield* outcome(authenticate(credentials(name, undefined, certificate)))).toEqual(anonymous)
+        expect(yield* outcome(authenticate(credentials("anna", "", certificate)))).toBe("not-authorized")
         expect(yield* outcome(authenticate(credentials("anna", "right", certificate)))).toMatchObject({ user: "anna" })
         metadata.putUser("meter")
         const principal = yield* authenticate(credentials(undefined, undefined, certificate))
@@ -232,6 +233,24 @@ describe("UsersAuthenticator", () => {
         metadata.deleteUser("meter")
         expect([holds?.(principal), holds?.({ ...principal })]).toEqual([false, false])
       })
+    )
+  )
+
+  it.live("admits a local certificate anonymously until the first user exists, and never again", () =>
+    inWorld(
+      { useCertificateCommonName: true, admitsCertificatesAt: (address) => address === "127.0.0.1" },
+      ({ authenticator: { authenticate, holds }, metadata }) =>
+        Effect.gen(function* () {
+          const local = credentials(undefined, undefined, { certificateCommonName: "meter", address: "127.0.0.1" })
+          const principal = yield* authenticate(local)
+          expect([principal, holds?.(principal)]).toEqual([anonymous, true])
+          for (const other of [{ address: "192.0.2.1" }, { certificateCommonName: undefined }])
+            expect(yield* outcome(authenticate({ ...local, ...other }))).toBe("not-authorized")
+          metadata.putUser("meter")
+          expect(holds?.(principal)).toBe(false)
+          metadata.deleteUser("meter")
+          expect(yield* outcome(authenticate(local))).toBe("not-authorized")
+        })
     )
   )
 

@@ -182,6 +182,8 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
           : Option.getOrUndefined(yield* authenticate(tenant, request, first.external !== undefined))
       const refused = refusalOf(request, name)
       if (principal?.tenant !== tenant) return { refused }
+      // A certificate that the provider does not know in this tenant must not enter it anonymously.
+      if (first.external !== undefined && principal.user === undefined && tenant !== parts.defaultTenant()) return { refused }
       const isJudged = principal.grant !== undefined || principal.origin !== undefined
       if (isJudged && !(yield* entersHost(request, principal, name))) return { refused }
       const there = yield* elsewhere(tenant, principal)

@@ -309,7 +309,10 @@ export class Login {
     const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
     if (credentials instanceof AuthenticationFailed) return refusedIn(given)(credentials)
     const { address, clientId, tenant, username: user } = credentials
-    if (bans.banned({ tenant, clientId, address, user }, nowMs()) !== undefined)
+    const isBanned = (name: string | undefined) => bans.banned({ tenant, clientId, address, user: name }, nowMs()) !== undefined
+    // A certificate without a user may be admitted anonymously, and its principal then has no name to ban.
+    const certified = this.ports.authenticator.certificateUser?.(credentials) ?? user
+    if (isBanned(user) || (certified !== user && isBanned(certified)))
       return hasFailed(bans) ? unavailable(tenant) : banned(tenant)
     return named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials
   }

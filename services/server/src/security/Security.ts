@@ -23,6 +23,7 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { isLoopback } from "@effectmq/network/sockets/Loopback"
 import * as IdentityProviders from "./IdentityProviders.js"
 import { flappingDetector } from "./flappingDetector.js"
 import * as LocalAnonymous from "./LocalAnonymous.js"
@@ -46,7 +47,8 @@ const authenticator = (live: Live<Settings>) => {
     isRequired: settings["auth.required"],
     useCertificateCommonName: settings["auth.certificateUsers"],
     certificateName: settings["auth.certificateName"],
-    certificateAuthorityDecides: settings["auth.certificateAuthorityDecides"]
+    certificateAuthorityDecides: settings["auth.certificateAuthorityDecides"],
+    admitsCertificatesAt: IdentityProviders.hasProviders(settings) ? undefined : isLoopback
   }))
   const users = UsersAuthenticator.layer(options)
   const own = options.current.allowAnonymous ? users : Layer.provide(LocalAnonymous.layer, users)
