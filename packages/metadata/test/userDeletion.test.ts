@@ -14,6 +14,7 @@ const definitions = {
   "rule one": { user: "ann" },
   "connector one": { user: "ann" },
   "connector two": { login: { user: "ann" } },
+  "cluster-mirror one": { options: { user: "ann" } },
   "schema-binding one": { owner: { user: "ann" } }
 }
 
@@ -59,6 +60,13 @@ it.each([
     "rule one": { user: "deleted:ann" },
     "connector one": { user: "deleted:ann" },
     "connector two": { login: { user: "ann" } },
+    "cluster-mirror one": { options: { user: "deleted:ann" } },
     "schema-binding one": { owner: { user: "deleted:ann" } }
   })
+})
+
+it("deleting a user keeps the denial that has locked it out", () => {
+  const lockout = rule("a-lockout", "ann", "deny", "#")
+  const image = after(before, lockout, command("DeleteUser", { tenant, name: "ann" }))
+  expect(Array.from(aclOf(image, tenant).ofUser("ann"), ({ id }) => id)).toEqual(["a-lockout", "denied"])
 })

@@ -5,9 +5,11 @@
 import { aclOf, type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { granteeOf, roleGrants } from "@effectmq/schemas/metadata/Role"
 import type { Principal } from "../Authenticator.js"
 import type { Permissions, Subject } from "../Authorizer.js"
+import { deniesAllTopics } from "./core/AclRules.js"
 
 /** A refusal asks each of them, so only those that were changed last count. */
 const successorsMax = 256
@@ -26,6 +28,10 @@ const namedUsersOf = (image: Image, tenant: string): ReadonlyArray<string> => {
     .map(({ name }) => name)
 }
 
+/** An operator has denied such a user everything, and has not merely replaced it. */
+const isLockedOut = (own: ReadonlyArray<AclRule>): boolean =>
+  own.every(({ effect }) => effect === "deny") && own.some((rule) => rule.action === "all" && deniesAllTopics(rule))
+
 export class Successors {
   private readonly foundByTenant = new Map<string, { readonly version: string; readonly all: ReadonlyArray<Permissions> }>()
 
@@ -34,6 +40,7 @@ export class Successors {
 
   of(image: Image, { external, tenant, user }: Principal): ReadonlyArray<Permissions> {
     if (user === undefined || external !== undefined || userOf(image, tenant, user) !== undefined) return []
+    if (isLockedOut(aclOf(image, tenant).ofUser(user))) return []
     const tables = [aclOf(image, tenant), image.usersByName, image.definitions.setOf(roleGrants.kind, tenant)]
     const version = tables.map(objectIdOf).join()
     const known = this.foundByTenant.get(tenant)

@@ -1,24 +1,40 @@
 /**
  * Deleting a user also removes its rights, in the same change, so that a later user of that name inherits none.
- * A ban and the denial of particular topics stay: they give nothing, and still restrain the bindings and delayed messages that the user has left.
+ * A ban, the denial of particular topics and a lockout stay: they give nothing, and still restrain the bindings and delayed messages that the user has left.
  */
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
 import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
 import { connectors } from "@effectmq/schemas/metadata/Connector"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { schemaBindings } from "@effectmq/schemas/metadata/Registry"
-import { granteeName, roleGrants } from "@effectmq/schemas/metadata/Role"
+import { granteeName, type RoleGrant, roleGrants } from "@effectmq/schemas/metadata/Role"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { deletedName } from "@effectmq/schemas/metadata/User"
 import { aclOf, type Image } from "../image/Image.js"
 
+/**
+ * The denials of all topics that come before every right which the user loses. They lock the user out, so deleting them would release its
+ * bindings and delayed messages. A later denial only ends the list of its rights.
+ */
+const lockoutsOf = (image: Image, tenant: string, user: string): ReadonlyArray<AclRule> => {
+  const stored = image.definitions.setOf(roleGrants.kind, tenant).byName.get(granteeName("user", user))
+  const grants: ReadonlyArray<RoleGrant> = JSON.parse(stored?.value ?? "[]")
+  const rules = aclOf(image, tenant).candidatesFor({ user, clientId: "", roles: grants.map(({ role }) => role) })
+  const firstRight = rules.findIndex(({ effect, who }) => effect === "allow" && (who.user ?? who.role) !== undefined)
+  return (firstRight < 0 ? rules : rules.slice(0, firstRight)).filter(({ effect, filter }) => effect === "deny" && filter === "#")
+}
+
 /** One of Kafka's ACLs also closes its resource to everybody else, so it stays, for nobody. */
 function* ruleEvents(image: Image, tenant: string, user: string): Generator<MetadataEvent> {
+  const lockoutIds = new Set(lockoutsOf(image, tenant, user).map(({ id }) => id))
   for (const rule of aclOf(image, tenant).ofUser(user)) {
     if (rule.operation !== undefined) yield { _tag: "AclPut", ...rule, who: { ...rule.who, user: deletedName(user) } }
-    else if (rule.effect === "allow" || rule.filter === "#") yield { _tag: "AclDeleted", tenant, id: rule.id }
+    else if (rule.effect === "allow" || (rule.filter === "#" && !lockoutIds.has(rule.id)))
+      yield { _tag: "AclDeleted", tenant, id: rule.id }
   }
 }
 
@@ -49,6 +65,10 @@ function* definitionEvents(image: Image, tenant: string, user: string): Generato
     for (const { name, value } of mentioning(image, kind, tenant, user)) {
       if (value.user === user) yield changed(kind, name, { ...value, user: deletedName(user) })
     }
+  }
+  for (const { name, value } of mentioning(image, clusterMirrors.kind, tenant, user)) {
+    if (value.options.user === user)
+      yield changed(clusterMirrors.kind, name, { ...value, options: { ...value.options, user: deletedName(user) } })
   }
   for (const { name, value } of mentioning(image, schemaBindings.kind, tenant, user)) {
     if (value.owner?.user === user) yield changed(schemaBindings.kind, name, { ...value, owner: { user: deletedName(user) } })
