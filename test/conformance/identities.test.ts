@@ -12,6 +12,8 @@ import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { type Issued, makeAuthorities } from "../../packages/network/test/support/Authority.js"
 import { startAuthService } from "../support/AuthService.js"
+import { LdapServer } from "../support/LdapServer.js"
+import { needs } from "../support/Tool.js"
 import { until } from "../support/Until.js"
 import { isGuest, isStandIn, startInProcess } from "./broker.js"
 import { type GuardedProtocol, guardedProtocols, type Identity, listenerOf, logInBy } from "./GuardedClients.js"
@@ -25,6 +27,8 @@ const tokenKeys = generateKeyPairSync("ec", { namedCurve: "P-256" })
 /** The users whom the HTTP service admits, and those whom it denies everything. */
 const [ofService, deniedByService] = [new Set<string>(), new Set<string>()]
 let broker: Awaited<ReturnType<typeof startInProcess>>
+const hasDirectory = needs("logins by LDAP", "slapd")
+let directory: LdapServer | undefined
 let service: Awaited<ReturnType<typeof startAuthService>>
 
 const node = () => Context.get(broker.context, NodeState)
@@ -124,6 +128,14 @@ const ways: Record<string, Way> = {
       return { user, password }
     }
   },
+  ...(hasDirectory && {
+    "password of the directory": {
+      traits: [],
+      protocols: withPasswords,
+      usesHttp: true,
+      enrol: async (user: string) => ({ user, password: `${user}-secret` })
+    }
+  }),
   token: {
     traits: ["token"],
     protocols: withPasswords,
@@ -201,6 +213,8 @@ describe.skipIf(isStandIn || isGuest)("an identity ends everywhere", () => {
       if (deniedByService.has(username) && path !== "/user" && path !== "/vhost") return 403
       return path !== "/user" || (ofService.has(username) && given === password) ? "allow" : 401
     })
+    const people = pairs.filter(({ wayName }) => wayName === "password of the directory").map(({ user }) => user)
+    if (hasDirectory) directory = await LdapServer.start(people)
     const server = issue("/CN=localhost", root)
     const ofEach = {
       "tcp.port": 0,
@@ -217,6 +231,7 @@ describe.skipIf(isStandIn || isGuest)("an identity ends everywhere", () => {
     broker = await startInProcess({
       ...Object.fromEntries(entries),
       ...service.rabbitSettings,
+      ...directory?.settings,
       "mqtt.wss.enabled": false,
       "rocketmq.enabled": true,
       "amqp.http.enabled": true,
@@ -225,7 +240,7 @@ describe.skipIf(isStandIn || isGuest)("an identity ends everywhere", () => {
       "registry.http.port": 0,
       "admin.token": adminToken,
       "auth.certificateUsers": true,
-      "auth.chain": "token,users,http",
+      "auth.chain": hasDirectory ? "token,users,ldap,http" : "token,users,http",
       "auth.cacheSeconds": 1,
       "auth.defaultAcl": "deny",
       "auth.scramIterations": 4096,
@@ -242,6 +257,7 @@ describe.skipIf(isStandIn || isGuest)("an identity ends everywhere", () => {
   afterAll(async () => {
     await broker?.stop()
     service?.stop()
+    await directory?.remove()
     remove()
   })
 

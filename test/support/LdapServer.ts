@@ -31,10 +31,10 @@ const group = (name: string) => `cn=${name},ou=groups,${suffix}`
 
 const erinsGroups = Object.fromEntries(Array.from({ length: 1100 }, (_, at) => [`project-${at}`, [person("erin")]]))
 
-const entries = [
+const entriesWith = (morePeople: ReadonlyArray<string>) => [
   [`dn: ${suffix}`, "objectClass: domain", "dc: example"],
   ...["people", "groups"].map((name) => [`dn: ou=${name},${suffix}`, "objectClass: organizationalUnit", `ou: ${name}`]),
-  ...["alice", "bob", "carol", "dave", "erin", "root"].map((name) => [
+  ...["alice", "bob", "carol", "dave", "erin", "root", ...morePeople].map((name) => [
     `dn: ${person(name)}`,
     "objectClass: inetOrgPerson",
     ...["uid", "cn", "sn"].map((attribute) => `${attribute}: ${name}`),
@@ -64,7 +64,7 @@ export class LdapServer {
     readonly tlsUrl: string
   ) {}
 
-  static async start(): Promise<LdapServer> {
+  static async start(morePeople: ReadonlyArray<string> = []): Promise<LdapServer> {
     const folder = mkdtempSync(join(tmpdir(), "effectmq-ldap-"))
     const certificates = makeCertificates()
     mkdirSync(join(folder, "data"))
@@ -86,7 +86,9 @@ export class LdapServer {
     await Tool.run(
       "slapadd",
       ["-q", "-f", join(folder, "slapd.conf")],
-      entries.map((lines) => `${lines.join("\n")}\n\n`).join("")
+      entriesWith(morePeople)
+        .map((lines) => `${lines.join("\n")}\n\n`)
+        .join("")
     )
     const server = new LdapServer(
       folder,
