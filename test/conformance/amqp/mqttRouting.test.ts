@@ -52,6 +52,17 @@ describe.skipIf(isStandIn || isGuest)("between MQTT and amq.topic", () => {
       await expect(eve.publishAsync("commands.reboot", "x", { qos: 1 })).rejects.toMatchObject({ code: 0x87 })
     })
 
+    it("is no way around a rule that denies its form with slashes", async () => {
+      await addRule("deny", "subscribe", "secret/#")
+      const [eve, heard] = [await mqttAs("eve"), [] as Array<string>]
+      await eve.on("message", (topic) => heard.push(topic)).subscribeAsync(["secret.plans/#", "public.plans/#"], { qos: 1 })
+      const channel = await open("", "bob:secret")
+      for (const key of ["secret.plans.a", "public.plans.a"])
+        channel.publish("amq.topic", key, Buffer.from("x"), { persistent: true })
+      await until(() => heard.length > 0, "a message arrives")
+      expect(heard).toEqual(["public.plans/a"])
+    })
+
     it("gets only the AMQP messages of users who may publish to it", async () => {
       await addRule("deny", "publish", "v2.0/#")
       const [bob, heard] = [await mqttAs("bob"), [] as Array<string>]

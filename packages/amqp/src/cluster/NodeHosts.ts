@@ -52,7 +52,7 @@ const partsOf = (common: CommonParts, metadata: MetadataService) =>
       definitions,
       queues,
       topics: (tenant, holder) =>
-        openTopics(messaging, tenant, queues.pressure, metadata, holder && messaging.borrow(tenant, holder))
+        openTopics(messaging, tenant, queues.pressure, metadata, holder && messaging.borrow(tenant, holder), common.authorizer)
     })
   )
 

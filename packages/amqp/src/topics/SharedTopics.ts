@@ -24,7 +24,9 @@ import { Diverted } from "@effectmq/schemas/state/DelayedState"
 import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { reserveReached } from "@effectmq/storage/shards/withinReserve"
+import { type AuthorizerService, deniesTopic, type Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
+import { unknownPublisher } from "../access/NameRights.js"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
@@ -100,7 +102,9 @@ class Joined implements SharedTopics {
     private readonly space: TenantSpace,
     private readonly run: (effect: Effect.Effect<void>) => void,
     private readonly pressure: WritePressure | undefined,
-    private readonly metadata: MetadataService | undefined
+    private readonly metadata: MetadataService | undefined,
+    /** These permissions have the deny rules of all clients. */
+    private readonly anybody: Permissions | undefined
   ) {
     this.handover = new QueueHandover(
       space.time,
@@ -126,7 +130,11 @@ class Joined implements SharedTopics {
       this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
       return 1
     }
-    const mayRespell = this.hasDottedFilter(shared.topic) && shared.topic === topicOfKey(message.routingKey)
+    // A client that is denied `secret/#` could otherwise read its messages by subscribing to `secret.plans/#`.
+    const mayRespell =
+      this.hasDottedFilter(shared.topic) &&
+      shared.topic === topicOfKey(message.routingKey) &&
+      (this.anybody === undefined || !deniesTopic(this.anybody, "subscribe", shared.topic))
     const topics = mayRespell
       ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic) !== false)
       : undefined
@@ -450,8 +458,9 @@ export const openTopics = (
   tenant: string,
   pressure?: WritePressure,
   metadata?: MetadataService,
-  opening = messaging.space(tenant)
+  opening = messaging.space(tenant),
+  authorizer?: AuthorizerService
 ): Effect.Effect<SharedTopics> =>
   Effect.map(Effect.all([Effect.orDie(opening), Effect.context<never>()]), ([space, services]) => {
-    return new Joined(space, Effect.runForkWith(services), pressure, metadata)
+    return new Joined(space, Effect.runForkWith(services), pressure, metadata, authorizer?.permissions(unknownPublisher(tenant)))
   })

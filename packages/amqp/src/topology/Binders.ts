@@ -43,6 +43,7 @@ export const absentRights = (authorizer: AuthorizerService, tenant: string) => (
         isDenied: (permissions) => deniesTopic(permissions, "subscribe", filter),
         mayTakeOver: (permissions) =>
           permissions.subscribe(filter) && mayUseName(permissions, "subscribe", destination, destinationKind),
+        isUnjudged: topic !== undefined,
         recordsDenial: true
       }
     )

@@ -6,10 +6,15 @@
  * unless a rule denies it to the old user in particular.
  */
 import type { Principal } from "../Authenticator.js"
-import type { AuthorizerService, Permissions } from "../Authorizer.js"
+import type { AuthorizerService, Permissions, Subject } from "../Authorizer.js"
 
 export interface AbsentUser extends Pick<Principal, "external" | "tenant" | "user"> {
   readonly clientId: string
+}
+
+export interface AbsentSubject extends Subject {
+  /** The question is one that the client's token or login service has never answered, so only an ACL rule can allow it in their place. */
+  readonly isUnjudged?: boolean
 }
 
 export interface NeededRight {
@@ -18,13 +23,16 @@ export interface NeededRight {
   isDenied(permissions: Permissions): boolean
   /** What another user needs to take it over. The default is `isAllowed`. */
   mayTakeOver?(permissions: Permissions): boolean
+  /** See `AbsentSubject`. */
+  readonly isUnjudged?: boolean
   /** Only for a check whose result is kept. One that is repeated would flood the audit log. */
   readonly recordsDenial?: boolean
 }
 
 export const isStillAllowed = (authorizer: AuthorizerService, { clientId, ...user }: AbsentUser, right: NeededRight): boolean => {
   const principal = { ...user, superuser: false }
-  const permissions = authorizer.permissions({ principal, clientId, address: "", isAway: true })
+  const subject: AbsentSubject = { principal, clientId, address: "", isAway: true, isUnjudged: right.isUnjudged === true }
+  const permissions = authorizer.permissions(subject)
   const quiet = permissions.quietly ?? permissions
   if (right.isAllowed(quiet)) return true
   const successors = authorizer.successors?.(principal) ?? []

@@ -14,6 +14,7 @@ import { AuthenticationFailed, type Credentials } from "../../Authenticator.js"
 import { Authorizer, type AuthorizerService, type Denial, type Permissions, type Subject } from "../../Authorizer.js"
 import { requesterOf } from "../../core/Address.js"
 import { asBuiltIn, isBuiltIn } from "../../core/PartGuard.js"
+import type { AbsentSubject } from "../../login/isStillAllowed.js"
 import { LoginRules } from "../core/LoginRules.js"
 import type { Identity, IdentityProvider } from "../IdentityProvider.js"
 import { AskedRights } from "./AskedRights.js"
@@ -138,12 +139,18 @@ export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Autho
       )
 
       const permissionsOf = (
-        subject: Subject,
+        subject: AbsentSubject,
         ofBroker: (subject: Subject) => Permissions,
         onDenied: (denial: Denial) => void
       ) => {
         const { external, grant: text, origin, tenant, user = "" } = subject.principal
         const isOwn = external?.provider === name
+        // A service for RabbitMQ judges routing keys, so its answer about a binding holds for every topic of that key.
+        if (subject.isUnjudged === true && options.format === "emqx") {
+          const judgesOthers = format.asksRights && options.exempt?.includes(external?.provider ?? "users") !== true
+          if (isOwn ? external.roles.includes(decidedByService) : judgesOthers)
+            return ofBroker({ ...subject, defaultEffect: "deny" })
+        }
         if (isOwn ? !external.roles.includes(decidedByService) : origin === undefined) return ofBroker(subject)
         // A service for RabbitMQ may allow everything to any name, because it expects only its own users. So it can only restrict others.
         const mayGrant = isOwn || options.format === "emqx"

@@ -10,12 +10,13 @@ import { listedInToken } from "../../acl/Roles.js"
 import { Audit } from "../../Audit.js"
 import { Authorizer, type AuthorizerService, type Denial, type Permissions, type Subject } from "../../Authorizer.js"
 import { asBuiltIn, isBuiltIn } from "../../core/PartGuard.js"
+import type { AbsentSubject } from "../../login/isStillAllowed.js"
 import { LoginRules } from "../core/LoginRules.js"
 import { ServicePermissions } from "../http/ServicePermissions.js"
 import { judgeByScopes, type TokenRights } from "./TokenRights.js"
 
 const permissionsOf = (
-  subject: Subject,
+  subject: AbsentSubject,
   ofBroker: (subject: Subject) => Permissions,
   onDenied: (denial: Denial) => void
 ): Permissions => {
@@ -25,7 +26,7 @@ const permissionsOf = (
   const roles = external.roles.filter((role) => role !== listedInToken)
   const unlimited = { ...subject, principal: { ...principal, external: { ...external, roles } } }
   // The token has allowed a will, a delayed message or a binding when the client made it.
-  if (isAway === true) return ofBroker(unlimited)
+  if (isAway === true && subject.isUnjudged !== true) return ofBroker(unlimited)
   if (grant === undefined) return ofBroker(subject)
   const { rules, scopes }: TokenRights = JSON.parse(grant)
   const strict = ofBroker({ ...subject, defaultEffect: "deny" })
