@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { World } from "./World.js"
 
-const backup = { url: "s3://bucket/mq", schedule: "@daily", keep: 3 }
+const backup = { url: "s3://bucket/mq", endpoint: "https://s3.example.com", schedule: "@daily", keep: 3 }
 const base = {
   image: "first",
   replicationFactor: 1,
