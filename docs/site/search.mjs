@@ -47,6 +47,7 @@ const searchesByPage = {
     "wildcard",
     "shared subscription"
   ],
+  "how-to/apply": ["gitops", "declarative", "provisioning"],
   "how-to/rights": ["add user", "permissions", "acl"],
   "how-to/tls": ["tls", "ssl", "certificate"],
   "how-to/retries": ["retry", "dead letter", "dlq"],

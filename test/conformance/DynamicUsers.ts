@@ -12,7 +12,7 @@ export const dynamicUsers = ({ api, set, shows }: DynamicWorld): void => {
   shows(["limits.tenant.aclRulesMax", "limits.tenant.amqpDefinitionsMax"], "more are refused", async () => {
     const tenant = unique()
     await api("PUT", `tenants/${tenant}`, {})
-    const addRule = () => api("POST", `acl/rules?tenant=${tenant}`, { effect: "allow", action: "all", filter: "#", who: {} })
+    const addRule = () => api("POST", `acl/rules?tenant=${tenant}`, { effect: "allow", action: "all", filter: unique(), who: {} })
     const addExchange = () => api("PUT", `amqp/exchanges/${unique()}?tenant=${tenant}`, { type: "direct", durable: true })
     await Promise.all([addRule(), addExchange()])
     await set("limits.tenant.aclRulesMax", 1)

@@ -80,12 +80,21 @@ export type ClusterFile = typeof ClusterFile.Type
 
 const issuesShownMax = 10
 
+/** The whole type of a section would fill a screen, so only the field that selects a kind of connector or action is named. */
+const briefly = (message: string): string => {
+  if (message.startsWith("Expected ReadonlyArray")) return "Expected a list"
+  if (!message.startsWith("Expected {")) return message.replace(/ \| undefined$/, "")
+  const choices = [...message.matchAll(/(?:^Expected|\|) \{ readonly (type|to): ("\w+");/g)]
+  const values = choices.map(([, , value]) => value).join(" | ")
+  return choices.length === 0 ? "Expected a map of names and values" : `Expected a map whose "${choices[0][1]}" is ${values}`
+}
+
 /** Unknown fields are refused, because a misspelled one would be ignored. The message quotes no values, which may be secrets. */
 const decoderOf =
   <A>(schema: Schema.Codec<A, unknown>) =>
   (document: unknown): Effect.Effect<A, ApplyError> =>
     Effect.mapError(Schema.decodeUnknownEffect(schema, { onExcessProperty: "error", errors: "all" })(document), (error) => {
-      const issues = issuesOf(error).map(issueText)
+      const issues = issuesOf(error).map(({ message, path }) => issueText({ message: briefly(message), path }))
       const more = issues.length > issuesShownMax ? [`and ${issues.length - issuesShownMax} more`] : []
       return new ApplyError({ message: [...issues.slice(0, issuesShownMax), ...more].join("\n") })
     })

@@ -68,7 +68,7 @@ const tenantRemoval = (admin: AdminPort, tenant: string): Step => ({
   details: "with all its remaining data",
   run: Effect.fnUntraced(function* (consent) {
     for (const { name } of yield* admin("GET /topics", { query: { tenant } }))
-      yield* admin("DELETE /topics/:name", { params: { name }, query: { tenant, ...consent } })
+      yield* unlessMissing(admin("DELETE /topics/:name", { params: { name }, query: { tenant, ...consent } }))
     yield* admin("DELETE /tenants/:name", { params: { name: tenant } })
   })
 })
@@ -103,6 +103,8 @@ export const runPlan = Effect.fnUntraced(function* ({ steps }: Plan, askConsent:
           ? Effect.andThen(askConsent(failure.message.replace(consentAdvice, "")), step.run({ loss: "accept" }))
           : Effect.fail(failure)
       ),
+      // An earlier removal may have taken the object with it, as that of a user takes its ACL rules.
+      (run) => (isRemoval(step) ? unlessMissing(run) : run),
       about(`stopped after ${count} of ${steps.length} changes, at "${action} ${kind} ${name}" in tenant ${tenant}`)
     )
   }

@@ -5,6 +5,7 @@ import { acl } from "./commands/Acl.js"
 import { connection } from "./commands/Connection.js"
 import { binding, definitions, exchange, policy, queue } from "./commands/Amqp.js"
 import { alarm } from "./commands/Alarm.js"
+import { apply, exportCluster } from "./commands/Apply.js"
 import { auth } from "./commands/Auth.js"
 import { audit } from "./commands/Audit.js"
 import { backup, restore } from "./commands/Backup.js"
@@ -55,6 +56,8 @@ export const commands = [
   rule,
   connector,
   mirror,
+  apply,
+  exportCluster,
   tenant,
   user,
   acl,

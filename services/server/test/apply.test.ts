@@ -136,6 +136,9 @@ it.each([
   [{ schemas: { order: { versions: [record({ name: "id", type: "string" })] } } }, "incompatible"],
   [{ connectors: { billing: { ...hook, url: "http://127.0.0.1:2/***" } } }, "needs its secrets"],
   [{ bindings: [...customer.bindings, ...customer.bindings] }, "twice"],
+  [{ topics: ["orders"] }, /topics: Expected a map of names and values$/],
+  [{ acl: {} }, /acl: Expected a list$/],
+  [{ connectors: { billing: { type: "hook" } } }, 'billing: Expected a map whose "type" is "webhook" | "mqtt" |'],
   [{ topics: { "..": null } }, "a name must not be"],
   [{ topics: { orders: { partitons: 3 } } }, "tenants.refusing.topics.orders.partitons: is unexpected"],
   [{ users: { alice: { password: 123_456 } } }, /password: expected a string of 1 to 1024 characters$/]
@@ -157,6 +160,14 @@ it("keeps ACL rules in the order of the file, and adds no copies", async () => {
     expect((await exported("ordered")).acl?.map(({ filter }) => filter).join("")).toBe(order)
     await withoutChanges(() => apply(file))
   }
+})
+
+it("removes a user together with its ACL rules, unless the file still has them", async () => {
+  const ruleOf = (user: string) => ({ effect: "allow", action: "all", filter: "#", who: { user } })
+  await apply({ pruned: { users: { ann: null, bob: null }, acl: [ruleOf("ann"), ruleOf("bob")] } })
+  const pruned = { acl: [ruleOf("bob")] }
+  await apply({ pruned }, { prune: true, ...consenting })
+  expect(await exported("pruned")).toEqual(pruned)
 })
 
 it("removes objects only if asked, and only with consent", async () => {

@@ -34,7 +34,7 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
     Effect.gen(function* () {
       const known = userOf(metadata.image(), tenantId, name)
       if (outage !== undefined) return { name, reason: outage }
-      if (known !== undefined && !rotate) return { name, reason: "it already exists" }
+      if (known !== undefined && !rotate) return { name, reason: "it already exists", isDevice: isDeviceHash(known.passwordHash) }
       if (known !== undefined && !isDeviceHash(known.passwordHash)) return { name, reason: "it is a user with a password" }
       const { passwordHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
       const kept = { superuser: known?.superuser ?? false, ...(known?.role && { role: known.role }) }
@@ -54,7 +54,7 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
       "secret" in one && one.secret !== undefined ? [{ name, secret: one.secret }] : []
     ),
     skipped: outcomes.flatMap(({ name, ...one }) =>
-      "reason" in one && one.reason !== undefined ? [{ name, reason: one.reason }] : []
+      "reason" in one && one.reason !== undefined ? [{ name, ...one, reason: one.reason }] : []
     )
   }
   const { length } = report.devices

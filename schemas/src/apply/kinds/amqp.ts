@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import type { AmqpBindingBody, AmqpQueueSummary } from "../../admin/Amqp.js"
 import { canonicalText } from "../../admin/Comparison.js"
-import { ApplyError, unlessMissing } from "../AdminPort.js"
+import { ApplyError } from "../AdminPort.js"
 import { differenceText, ifDifferent, type Kind, named, planObjects, type TenantScope } from "../Kind.js"
 
 const isBrokerNamed = (name: string): boolean => name === "" || name.startsWith("amq.")
@@ -38,8 +38,7 @@ export const exchanges: Kind = {
       remove: (name) =>
         isBrokerNamed(name)
           ? undefined
-          : (consent) =>
-              unlessMissing(admin("DELETE /amqp/exchanges/:name", { params: { name }, query: { ...query, ...consent } }))
+          : (consent) => admin("DELETE /amqp/exchanges/:name", { params: { name }, query: { ...query, ...consent } })
     })
   }
 }
@@ -71,7 +70,7 @@ export const queues: Kind = {
       remove: (name, present) =>
         isPrivate(present)
           ? undefined
-          : (consent) => unlessMissing(admin("DELETE /amqp/queues/:name", { params: { name }, query: { ...query, ...consent } }))
+          : (consent) => admin("DELETE /amqp/queues/:name", { params: { name }, query: { ...query, ...consent } })
     })
   }
 }
@@ -106,7 +105,7 @@ export const bindings: Kind = {
       stored,
       create: (_, body) => ({ run: () => admin("POST /amqp/bindings", { query, body }) }),
       change: () => undefined,
-      remove: (_, body) => () => unlessMissing(admin("POST /amqp/bindings/delete", { query, body }))
+      remove: (_, body) => () => admin("POST /amqp/bindings/delete", { query, body })
     })
   }
 }

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { canonicalText, differingFields } from "../../admin/Comparison.js"
 import type { PutRuleBody, RuleView } from "../../admin/Rules.js"
 import { type ConnectorOptions, maskedSecret } from "../../metadata/Connector.js"
-import { ApplyError } from "../AdminPort.js"
+import { ApplyError, unlessMissing } from "../AdminPort.js"
 import { ifDifferent, type Kind, named, planObjects, type TenantScope } from "../Kind.js"
 
 type Job = Pick<PutRuleBody, "isPaused" | "start">
@@ -64,7 +64,11 @@ const refuseMasked = (occasion: string) =>
 const differencesOf = ({ admin, query }: TenantScope, name: string, body: ConnectorOptions, shown: ConnectorOptions) =>
   isMasked(body) || !isMasked(shown)
     ? Effect.succeed(differingFields(shown, body))
-    : Effect.map(admin("POST /connectors/:name/compare", { params: { name }, query, body }), ({ differences }) => differences)
+    : Effect.map(
+        // A node of the previous release cannot compare secrets, so the connector is replaced.
+        unlessMissing(admin("POST /connectors/:name/compare", { params: { name }, query, body })),
+        (comparison) => comparison?.differences ?? ["secrets"]
+      )
 
 export const connectors: Kind = {
   section: "connectors",

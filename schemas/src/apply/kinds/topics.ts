@@ -11,15 +11,22 @@ import { streamSetting, type Topic, type TopicSetting } from "../../metadata/Top
 import { holdsCopies } from "../../ReservedTopics.js"
 import { ApplyError } from "../AdminPort.js"
 import type { TenantEntry, TopicEntry } from "../ClusterFile.js"
-import { differenceText, type Kind, named, planObjects } from "../Kind.js"
+import { differenceText, type Kind, named, planObjects, type TenantScope } from "../Kind.js"
 
 /** The broker writes these settings for its own use. */
 const isMark = ({ key }: TopicSetting): boolean => /^(effectmq\.|kafka\.(given|inherited|retention)\.)/.test(key)
 
-const ownerSettings = [streamSetting, connectorSetting, mirrorMarkSetting]
+const hasSetting = ({ settings = [] }: Topic, name: string): boolean => settings.some(({ key }) => key === name)
 
-const hasOwner = ({ name, settings = [] }: Topic): boolean =>
-  holdsCopies(name) || settings.some(({ key }) => ownerSettings.includes(key))
+/** A mirror's mark outlives its promotion, after which the topic is an ordinary one. */
+const storedTopics = Effect.fnUntraced(function* ({ admin, query }: TenantScope) {
+  const all = yield* admin("GET /topics", { query })
+  const mirrors = all.some((topic) => hasSetting(topic, mirrorMarkSetting)) ? yield* admin("GET /mirrors", { query }) : []
+  const mirrored = new Set(mirrors.flatMap(({ state, topics }) => (state === "promoted" ? [] : topics.map(({ name }) => name))))
+  const hasOwner = (topic: Topic) =>
+    mirrored.has(topic.name) || holdsCopies(topic.name) || hasSetting(topic, streamSetting) || hasSetting(topic, connectorSetting)
+  return all.map((topic) => ({ ...topic, hasOwner: hasOwner(topic) }))
+})
 
 /** The topics that the jobs and the schema bindings of the file read, or create for their output. */
 const topicsInUse = ({ connectors = {}, rules = {}, schemaBindings = [] }: TenantEntry) =>
@@ -35,7 +42,7 @@ const settingsOf = ({ settings = {} }: TopicEntry): ReadonlyArray<TopicSetting> 
 const recordOf = (settings: ReadonlyArray<TopicSetting>) =>
   settings.length === 0 ? undefined : Object.fromEntries(settings.map(({ key, value }) => [key, value]))
 
-export const topicEntryOf = (topic: Topic): TopicEntry => ({
+const topicEntryOf = (topic: Topic): TopicEntry => ({
   engine: topic.engine,
   partitions: topic.partitions,
   replicas: topic.replicas,
@@ -60,6 +67,9 @@ const targetOf = (wanted: TopicEntry, present: Topic): TopicEntry => ({
   settings: recordOf(settingsOf(wanted).filter((setting) => !isMark(setting)))
 })
 
+export const topicDifference = (wanted: TopicEntry, present: Topic): string | undefined =>
+  differenceText(topicEntryOf(present), targetOf(wanted, present))
+
 /** Only the fields that differ are sent, because each has checks and rights of its own. */
 const changeOf = (present: Topic, target: TopicEntry) => {
   const differing = new Set(differingFields(topicEntryOf(present), target))
@@ -79,14 +89,14 @@ const changeOf = (present: Topic, target: TopicEntry) => {
 
 export const topics: Kind = {
   section: "topics",
-  export: ({ admin, query }) =>
-    Effect.map(admin("GET /topics", { query }), (all) => ({
-      topics: Object.fromEntries(all.filter((topic) => !hasOwner(topic)).map((topic) => [topic.name, topicEntryOf(topic)]))
+  export: (scope) =>
+    Effect.map(storedTopics(scope), (all) => ({
+      topics: Object.fromEntries(all.filter(({ hasOwner }) => !hasOwner).map((topic) => [topic.name, topicEntryOf(topic)]))
     })),
   plan: (scope) => {
     const { admin, entry, query } = scope
     const inUse = topicsInUse(entry)
-    const stored = Effect.map(admin("GET /topics", { query }), named)
+    const stored = Effect.map(storedTopics(scope), named)
     return planObjects(scope, {
       kind: "topic",
       wanted: Object.entries(entry.topics ?? {}),
@@ -96,14 +106,13 @@ export const topics: Kind = {
         return { run: () => admin("PUT /topics/:name", { params: { name }, query, body }) }
       },
       change: (name, wanted, present) => {
-        const target = targetOf(wanted, present)
-        const details = differenceText(topicEntryOf(present), target)
+        const details = topicDifference(wanted, present)
         if (details === undefined) return undefined
         if (wanted.partitions !== undefined && wanted.partitions < present.partitions)
           return Effect.fail(
             new ApplyError({ message: `it has ${present.partitions} partitions, and their number can only grow` })
           )
-        const body = changeOf(present, target)
+        const body = changeOf(present, targetOf(wanted, present))
         return {
           details,
           loss: lossByChange(present, body),
@@ -111,7 +120,7 @@ export const topics: Kind = {
         }
       },
       remove: (name, present) =>
-        hasOwner(present) || inUse.has(name)
+        present.hasOwner || inUse.has(name)
           ? undefined
           : (consent) => admin("DELETE /topics/:name", { params: { name }, query: { ...query, ...consent } })
     })

@@ -5,6 +5,8 @@ import * as Effect from "effect/Effect"
 import { ApplyError } from "../AdminPort.js"
 import { differenceText, type Kind, named, type PlanScope, planObjects } from "../Kind.js"
 import type { PutUserBody } from "../../admin/Users.js"
+import { acl } from "./acl.js"
+import { grants } from "./roles.js"
 
 /** A reference that stayed unresolved would become the password itself. */
 const resolved = (password: string, environment: PlanScope["environment"]) => {
@@ -18,6 +20,14 @@ const resolved = (password: string, environment: PlanScope["environment"]) => {
       : `the environment variable ${name} is not set, or is empty`
   return Effect.fail(new ApplyError({ message }))
 }
+
+/** A deleted user's ACL rules and grants go with it. The file may still have them, for a user of that name from an identity provider. */
+const restoreRights = Effect.fnUntraced(function* (scope: PlanScope, user: string) {
+  const { acl: rules = [], roles = {} } = scope.entry
+  const grantees = Object.values(roles).flatMap((role) => role.grants ?? [])
+  if (!rules.some(({ who }) => who.user === user) && !grantees.some(({ name }) => name === user)) return
+  for (const kind of [acl, grants]) for (const step of yield* kind.plan(scope)) if (step.action !== "remove") yield* step.run({})
+})
 
 export const users: Kind = {
   section: "users",
@@ -61,7 +71,8 @@ export const users: Kind = {
         const details = [...differences.filter((field) => field === "password"), ...(visible === undefined ? [] : [visible])]
         return details.length === 0 ? undefined : { details: details.join(", "), run: put(name, body) }
       }),
-      remove: (name) => () => admin("DELETE /users/:name", { params: { name }, query })
+      remove: (name) => () =>
+        Effect.andThen(admin("DELETE /users/:name", { params: { name }, query }), restoreRights(scope, name))
     })
   }
 }

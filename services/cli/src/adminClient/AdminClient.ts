@@ -6,7 +6,8 @@ import type { IncomingMessage } from "node:http"
 import process from "node:process"
 import { AdminErrorBody, consentRequired, staleHeader, warningHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Flag from "effect/cli/Flag"
-import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
+import type { RouteName } from "@effectmq/schemas/admin/AdminRoutes"
+import { answerSchemaOf } from "@effectmq/schemas/admin/answerSchemaOf"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -104,7 +105,7 @@ class Outdated extends CliFailure {}
 const refusal = (status: number, text: string): CliFailure => {
   try {
     const body = Schema.decodeUnknownSync(AdminErrorBody)(parseWithBigInts(text))
-    if (body.error === "PreconditionFailed") return new Outdated({ kind: "failed", message: body.message })
+    if (body.error === "PreconditionFailed") return new Outdated({ kind: "failed", message: body.message, status })
     if (body.error === consentRequired) return new ConsentNeeded({ kind: "failed", message: body.message, status })
     return status === 400 ? usage(body.message) : new CliFailure({ kind: "failed", message: body.message, status })
   } catch {
@@ -181,12 +182,6 @@ const decoded = <A, I>(bytes: Buffer, answer: Schema.Codec<A, I>): Effect.Effect
   Effect.try({
     try: () => Schema.decodeUnknownSync(answer)(bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())),
     catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
-  })
-
-const answerSchemaOf = <Name extends RouteName>(route: Name) =>
-  Effect.promise(async () => {
-    const { answer = Schema.Undefined } = await loadRoute(route)
-    return answer as Schema.Codec<AnswerOf<Name>, unknown>
   })
 
 /** Calls a route, and decodes the answer with the caller's own schema, for instance to read only some fields. */

@@ -102,6 +102,8 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "mirror resume": ["old orders", "old"],
   "mirror delete": ["old"],
 
+  apply: ["cluster.yaml --dry-run", "cluster.yaml", "cluster.yaml --prune --yes"],
+  export: ["--tenant acme"],
   "tenant create": ["shop --connections-max 100 --bytes-per-second-max 10MiB"],
   "tenant list": [""],
   "tenant alter": ["shop --connections-max none"],

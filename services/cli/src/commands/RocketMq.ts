@@ -10,7 +10,7 @@ import { yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { perform, performConfirmed } from "../adminClient/perform.js"
 import { resetOffsets, resetOptions } from "../options/resetOffsets.js"
-import { date, json, line, list, record, table } from "../output/Output.js"
+import { date, done, json, line, list, record, table } from "../output/Output.js"
 
 const lagOf = ({ lag, queues }: RocketMqGroupView) => (queues.some((queue) => queue.lag === null) ? `${lag} or more` : lag)
 
@@ -88,13 +88,22 @@ const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (opti
 
 const user = Flags.argument("user", "user whose rights the key has")
 
-const addKey = Command.make("add", { user, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, "POST /access-keys", { body: { user: options.user } }), (key) =>
-    record(options.json, key, [
+const another = Flags.flag("another", "generate a key even if the user has one, for example to replace it without a gap")
+
+const addKey = Command.make("add", { user, another, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const keys = options.another ? [] : yield* call(options, "GET /access-keys")
+    const existing = keys.find((key) => key.user === options.user && key.valid)
+    if (existing !== undefined) {
+      const sentence = `The user ${existing.user} already has the access key ${existing.accessKey}. To add a second one, use --another.`
+      return yield* done(options.json, sentence, existing)
+    }
+    const key = yield* call(options, "POST /access-keys", { body: { user: options.user } })
+    yield* record(options.json, key, [
       ["access key", key.accessKey],
       ["secret key", key.secretKey]
     ])
-  )
+  })
 ).pipe(Command.withDescription("generate an access key; its secret is shown only now"))
 
 const listKeys = Command.make("list", adminOptions, (options) =>

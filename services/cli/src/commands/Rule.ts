@@ -2,9 +2,10 @@
  * `effectmq rule`: SQL over messages.
  */
 import * as Command from "effect/cli/Command"
-import { actionInWords } from "@effectmq/schemas/admin/Rules"
+import { actionInWords, type RuleView } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import { adminOptions, call, unchecked } from "../adminClient/AdminClient.js"
+import { createOnce } from "../adminClient/createOnce.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../options/Flags.js"
 import { done, json, line, list, payloadOf, record } from "../output/Output.js"
@@ -12,6 +13,7 @@ import {
   controls,
   headersOf,
   integer,
+  jobDifference,
   jobOptions,
   lagOf,
   name,
@@ -60,10 +62,19 @@ const add = Command.make(
         }))
       ]
       const body = { sql, actions: unchecked(actions), user, deadLetterTopic, start: yield* startOf(options.start) }
-      const rule = yield* call(options, "PUT /rules/:name", { params: { name: options.name }, body, mustBeNew: !options.replace })
-      const what =
-        actions.length === 0 ? "has no action: it only counts" : `sends to ${rule.actions.map(actionInWords).join(", ")}`
-      yield* done(options.json, `The rule ${rule.name} ${what}.`, rule)
+      const params = { name: options.name }
+      const report = (rule: RuleView) => {
+        const what =
+          actions.length === 0 ? "has no action: it only counts" : `sends to ${rule.actions.map(actionInWords).join(", ")}`
+        return done(options.json, `The rule ${rule.name} ${what}.`, rule)
+      }
+      yield* createOnce(options, {
+        what: `rule ${options.name}`,
+        create: Effect.flatMap(call(options, "PUT /rules/:name", { params, body, mustBeNew: !options.replace }), report),
+        read: options.replace ? undefined : call(options, "GET /rules/:name", { params }),
+        difference: () => jobDifference(options, "rule", body),
+        changedBy: "--replace"
+      })
     })
 ).pipe(Command.withDescription("create a rule"))
 

@@ -1,7 +1,6 @@
 /**
  * What `effectmq rule` and `effectmq connector` have in common.
  */
-import process from "node:process"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -9,7 +8,9 @@ import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { adminOptions, call, callAs, unchecked } from "../adminClient/AdminClient.js"
+import { type AdminTarget, adminOptions, call } from "../adminClient/AdminClient.js"
+import { adminPortOf, toCliFailure } from "../adminClient/adminPort.js"
+import { readDocument } from "../files/readDocument.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 import { withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
@@ -87,14 +88,30 @@ const Definitions = Schema.Record(Schema.String, Schema.Record(Schema.String, Sc
 
 const definitionsIn = (path: string) =>
   Effect.gen(function* () {
-    const { readDocument } = yield* Effect.promise(() => import("@effectmq/server/ConfigFile"))
-    const parsed = yield* Effect.mapError(readDocument(path), ({ message }) => failed(message))
+    const parsed = yield* readDocument(path)
     return Schema.is(Definitions)(parsed)
       ? Object.entries(parsed)
       : yield* Effect.fail(failed(`${path} must map names to definitions`))
   })
 
-/** Applying a file again changes nothing: `start` is sent only for a new one, and a paused one stays paused unless the file says otherwise. */
+/** The steps of `effectmq apply` for some rules or connectors of one tenant. */
+const planJobs = (target: AdminTarget & { readonly tenant: string }, noun: "rule" | "connector", definitions: object) =>
+  Effect.gen(function* () {
+    const { decodeTenantEntry } = yield* Effect.promise(() => import("@effectmq/schemas/apply/ClusterFile"))
+    const kinds = yield* Effect.promise(() => import("@effectmq/schemas/apply/kinds/jobs"))
+    const entry = yield* Effect.mapError(decodeTenantEntry({ [`${noun}s`]: definitions }), ({ message }) => usage(message))
+    const scope = { admin: adminPortOf(target), query: { tenant: target.tenant }, entry, isNew: false, environment: {} }
+    const steps = yield* Effect.mapError(kinds[`${noun}s`].plan(scope), toCliFailure)
+    return steps.filter(({ action }) => action !== "remove")
+  })
+
+/** How an existing rule or connector differs from the body of a request. The body is compared as it is sent, without undefined fields. */
+export const jobDifference = (
+  options: AdminTarget & { readonly tenant: string; readonly name: string },
+  noun: "rule" | "connector",
+  body: object
+) => Effect.map(planJobs(options, noun, { [options.name]: JSON.parse(JSON.stringify(body)) }), ([step]) => step?.details)
+
 const apply = (noun: "rule" | "connector") =>
   Command.make(
     "apply",
@@ -105,20 +122,9 @@ const apply = (noun: "rule" | "connector") =>
     (options) =>
       Effect.gen(function* () {
         const definitions = (yield* Effect.forEach(options.files, definitionsIn)).flat()
-        const paused = { isPaused: Schema.optional(Schema.Boolean) }
-        const Existing = Schema.Struct({ name: Schema.String, ...paused, options: Schema.optional(Schema.Struct(paused)) })
-        const existing = yield* callAs(options, `GET /${noun}s`, {}, Schema.Array(Existing))
-        for (const [name, definition] of definitions) {
-          const before = existing.find((one) => one.name === name)
-          const body =
-            before === undefined ? definition : { isPaused: (before.options ?? before).isPaused, ...definition, start: undefined }
-          // The list may be outdated by now, so the broker is asked to keep the state that it has.
-          const prefer = "isPaused" in definition ? undefined : "keep-paused"
-          yield* Effect.tapError(
-            callAs(options, `PUT /${noun}s/:name`, { params: { name }, body: unchecked(body), prefer }, Schema.Unknown),
-            () => Effect.sync(() => process.stderr.write(`effectmq: the ${noun} ${name} and those after it were not applied\n`))
-          )
-        }
+        const steps = yield* planJobs(options, noun, Object.fromEntries(definitions))
+        const { runPlan } = yield* Effect.promise(() => import("@effectmq/schemas/apply/Plan"))
+        yield* Effect.mapError(runPlan({ steps, kept: [] }), toCliFailure)
         const names = definitions.map(([name]) => name)
         yield* done(options.json, `Applied ${names.join(", ") || "nothing"}.`, names)
       })
