@@ -120,6 +120,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
 
   "acl add": ["allow publish 'sensors/%c/#'", "allow subscribe 'sensors/#' --user alice --for 7d"],
   "acl list": [""],
+  "acl import": ["/etc/mosquitto/acl"],
   "acl move": ["RULE_ID --before OTHER_RULE_ID"],
   "acl delete": ["RULE_ID"],
   "acl default": ["deny"],
