@@ -34,7 +34,7 @@ export const clusterRoutes = expand(`
   POST /amqp-shovels/:name/restart
   PUT|DELETE /tenants/:name /amqp/operator-policies/:name
   PUT /password-policy /connectors/:name /mirrors/:name
-  POST /auth/try /connectors/:name/compare /storage/open /encryption/rotate /amqp/definitions`)
+  POST /auth/try /connectors/:name/compare /mirrors/:name/compare /storage/open /encryption/rotate /amqp/definitions`)
 
 /** They concern one tenant, and the role alone decides. */
 export const tenantRoutes = expand(`

@@ -3,6 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 import { MirrorOptions } from "../../metadata/ClusterMirror.js"
+import { Comparison } from "../Comparison.js"
 import { LagHistory } from "../LagHistory.js"
 import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "../Mirrors.js"
 import * as Queries from "../Queries.js"
@@ -19,6 +20,12 @@ export const mirrorRoutes = {
     query,
     body: MirrorOptions,
     answer: MirrorView
+  }),
+  "POST /mirrors/:name/compare": administrator("The fields that a PUT of this body would change; changes nothing", {
+    scope: "cluster",
+    query,
+    body: MirrorOptions,
+    answer: Comparison
   }),
   "POST /mirrors/:name/promote": administrator("Makes its topics writable, if the source is quiet and fully copied", {
     query,

@@ -9,6 +9,7 @@ import { type MirroredTopicView, type MirrorView, showsLoss } from "@effectmq/sc
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../adminClient/AdminClient.js"
+import { createOnce } from "../adminClient/createOnce.js"
 import { failed, usage } from "../CliFailure.js"
 import { confirmLoss, requireConsent, withConsent, yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
@@ -91,12 +92,17 @@ const create = Command.make(
         bytesPerSecondMax: Option.getOrUndefined(options.rate),
         lagAlarmSeconds
       }
-      const view = yield* call(options, "PUT /mirrors/:name", {
-        params: { name: options.name },
-        body,
-        mustBeNew: !options.replace
+      const params = { name: options.name }
+      yield* createOnce(options, {
+        what: `mirror ${options.name}`,
+        create: Effect.flatMap(call(options, "PUT /mirrors/:name", { params, body, mustBeNew: !options.replace }), (view) =>
+          done(options.json, `Mirror ${view.name} copies ${topics.join(", ")} from ${view.options.brokers.join(", ")}.`, view)
+        ),
+        read: options.replace ? undefined : call(options, "GET /mirrors/:name", { params }),
+        difference: () =>
+          Effect.map(call(options, "POST /mirrors/:name/compare", { params, body }), ({ differences }) => differences.join(", ")),
+        changedBy: "--replace"
       })
-      yield* done(options.json, `Mirror ${view.name} copies ${topics.join(", ")} from ${view.options.brokers.join(", ")}.`, view)
     })
 ).pipe(Command.withDescription("start to copy topics from another cluster, at equal offsets"))
 

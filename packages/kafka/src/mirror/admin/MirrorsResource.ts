@@ -1,6 +1,7 @@
 /**
  * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
  */
+import { differingFields } from "@effectmq/schemas/admin/Comparison"
 import { issuesOf } from "@effectmq/schemas/json/issuesOf"
 import { checkConsent } from "@effectmq/admin/callers/checkConsent"
 import { handle } from "@effectmq/admin/http/handle"
@@ -112,6 +113,10 @@ export const mirrorResources = (
     return ok(yield* Effect.flatMap(found(tenantId, name), viewOf))
   })
 
+  const compare = handle(mirrorRoutes, "POST /mirrors/:name/compare", function* () {
+    return ok({ differences: differingFields((yield* named).value.options, yield* optionsInBody) })
+  })
+
   const afterEnd = (mirror: Mirror, warnings: ReadonlyArray<string>, differences?: MirrorView["differences"]) =>
     Effect.gen(function* () {
       yield* (yield* load).awaitEnd(mirror, sealMsMax)
@@ -191,6 +196,7 @@ export const mirrorResources = (
     handle(mirrorRoutes, "GET /mirrors/:name", () => Effect.map(Effect.flatMap(named, viewOf), ok)),
     handle(mirrorRoutes, "GET /mirrors/:name/history", () => history),
     put,
+    compare,
     promote,
     failover,
     resume,
