@@ -53,7 +53,7 @@ const simulate = (syncsMs: ReadonlyArray<number>, durationMs: number) =>
   })
 
 // The longer sync outlasts the barrier of a planned move.
-it.each([1_000, 2_500])("with syncs of %i ms on one node, writes are fast again within half a minute", async (slowMs) => {
+it.each([80, 1_000, 2_500])("with syncs of %i ms on one node, writes are fast again within half a minute", async (slowMs) => {
   const { after, before, latenciesMs } = await simulate([fastMs, slowMs, fastMs], 25_000)
   expect(before.map(({ owner }) => owner)).toContain(2)
   expect(after.map(({ owner }) => owner)).not.toContain(2)

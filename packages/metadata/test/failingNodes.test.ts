@@ -1,6 +1,7 @@
 import type { HealthReport } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeFailure } from "@effectmq/schemas/metadata/NodeAdmission"
+import { compatibilityLevel, compatibilityLevelName, previousLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
@@ -44,6 +45,8 @@ describe("the failure detector", () => {
 
   it.each<[string, number, ReadonlyArray<HealthReport | undefined>, string | undefined]>([
     ["a slow node hands over", 11_000, [commits(1, 300), commits(2, 3), {}], "commits"],
+    ["a slow disk counts earlier", 11_000, [{ ...commits(1, 80), storeMs: 80 }, commits(2, 3), {}], "commits"],
+    ["a distant node has not failed", 60_000, [{ ...commits(1, 80), storeMs: 2 }, commits(2, 3), {}], undefined],
     ["a short slowness is ignored", 8_000, [commits(1, 300), commits(2, 3), {}], undefined],
     ["all nodes are slow", 60_000, [commits(1, 900), commits(2, 800), commits(3, 700)], undefined],
     ["its followers are slow", 60_000, [commits(1, 3_000, 3_000), { storeMs: 3_000 }, {}], undefined],
@@ -58,6 +61,21 @@ describe("the failure detector", () => {
     expect(found.map((one) => one && `${one.cause}${one.needsFence ? ", fenced" : ""}`)).toEqual([expected, undefined, undefined])
   })
 
+  it("finds a node on probation unfit if its disk stays slow, and not after one slow sync", () => {
+    const value = JSON.stringify({ cause: "commits", reason: "", isOnProbation: true, probationCount: 1 })
+    const image = after(cluster, {
+      _tag: "DefinitionPut",
+      tenant: "default",
+      kind: "failed-nodes",
+      name: "1",
+      revision: 1,
+      value
+    })
+    const isUnfit = (durationMs: number, storeMs: number) =>
+      detect(durationMs, [{ storeMs }, commits(2, 3), {}], image).isUnfit(1)
+    expect([isUnfit(1_500, 500), isUnfit(4_000, 80), isUnfit(60_000, 30)]).toEqual([false, true, false])
+  })
+
   it("keeps a node with bad links fenced, unless the cluster needs it", () => {
     const fence = (image: Image, nodeId: number) => after(image, { _tag: "NodeFenced", nodeId, fencedAtMs: 1 })
     const stays = (own: HealthReport, image: Image) => detect(0, [own, {}, {}], image).mustStayFenced(image, 1, "links", 2_000)
@@ -67,8 +85,8 @@ describe("the failure detector", () => {
 })
 
 describe("a probation", () => {
-  const leader = () => {
-    let [image, nowMs] = [cluster, 0]
+  const leader = (first = cluster) => {
+    let [image, nowMs] = [first, 0]
     const probations = new Probations(({ name, quota: { kind }, value: encoded }) =>
       Effect.sync(() => {
         const [value, key] = [encoded && Result.getOrThrow(encoded), { tenant: "default", kind, name }]
@@ -89,7 +107,14 @@ describe("a probation", () => {
       for (; isOnProbation(image, 1); seconds++) pass(1)
       return seconds
     }
-    return { pass, secondsAfter }
+    /** Another node leads, and reviews nothing. */
+    const secondsAsFollower = (secondsMax: number) => {
+      run(probations.failed(image, 1, { cause: "links", reason: "" }))
+      let seconds = 0
+      for (; isOnProbation(image, 1) && seconds < secondsMax; seconds++) run(probations.follow(image, (nowMs += 1_000)))
+      return seconds
+    }
+    return { pass, secondsAfter, secondsAsFollower }
   }
 
   it("follows the second silence, doubles up to its limit, and is forgotten", () => {
@@ -97,6 +122,12 @@ describe("a probation", () => {
     expect(Array.from({ length: 8 }, () => secondsAfter("silence"))).toEqual([0, 15, 30, 60, 120, 240, 480, 480])
     pass(481)
     expect(secondsAfter("silence")).toBe(0)
+  })
+
+  it("is ended by a follower only while a node of the previous release may lead", () => {
+    const key = { tenant: "default", kind: compatibilityLevel.kind, name: compatibilityLevelName }
+    const mixed = after(cluster, { _tag: "DefinitionPut", ...key, revision: 1, value: JSON.stringify({ level: previousLevel }) })
+    expect([leader(mixed).secondsAsFollower(1_000), leader().secondsAsFollower(1_000)]).toEqual([481, 1_000])
   })
 
   it("follows any other failure at once, and counts only the time without a fault", () => {

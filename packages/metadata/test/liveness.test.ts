@@ -60,7 +60,7 @@ const leading = (term: number, isRefused?: FencingParts["isRefused"]) => {
       })
   } as unknown as ControllerService
   const leadership = () => (node.term === 0 ? undefined : { term: node.term, memberIds: [], submit: controller.submit })
-  const raft = { status: vi.fn(), transferLeadership: vi.fn() }
+  const raft = { status: vi.fn().mockReturnValue({ leaderId: 0 }), transferLeadership: vi.fn() }
   const detector = new FailureDetector()
   const parts = { nodeId: 1, controller: { ...controller, leadership }, raft, replica, nodeLiveness, detector, isRefused }
   running.push(Effect.runFork(fencing(parts, options)))

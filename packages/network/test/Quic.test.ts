@@ -105,7 +105,7 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
   }
 
   live(
-    "reads its certificates again for new clients, and keeps its connections",
+    "reads its certificates again, and keeps a connection until its authority is removed",
     Effect.gen(function* () {
       const folder = mkdtempSync(join(tmpdir(), "effectmq-quic-"))
       yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true })))
@@ -113,10 +113,14 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       writeFileSync(file, fixture("authority.pem"))
       const { echoes, listener, peers, refuses } = yield* start({ clientAuthorities: { file }, clientCertificate: "required" })
       yield* echoes({ certificate: "client" })
+      writeFileSync(file, `${fixture("authority.pem")}\n${fixture("revoking-authority.pem")}`)
+      yield* listener.reloadCertificates
+      yield* echoes({ certificate: "client" })
+      expect(peers.map(({ closes }) => closes)).toEqual([0, 0])
       writeFileSync(file, fixture("revoking-authority.pem"))
       yield* listener.reloadCertificates
       yield* refuses({ certificate: "client" })
-      expect(peers.map(({ closes }) => closes)).toEqual([0])
+      expect(peers.map(({ closes }) => closes)).toEqual([1, 1])
     })
   )
 

@@ -1,6 +1,6 @@
 /**
  * Records in the metadata that this node stops on purpose, so that the other nodes do not report its absence as a fault.
- * The record affects only log levels and alarms. Fencing and failover do not read it.
+ * The record affects log levels and alarms, and keeps the stop from counting towards a probation. The node is fenced as usual.
  */
 import { isAbsencePlanned } from "@effectmq/metadata/core/cluster/admission"
 import type { Image } from "@effectmq/metadata/core/image/Image"

@@ -1,6 +1,6 @@
 /**
  * The leader's part in probations. A node that fails gets no shard groups back until it has worked without a fault for some time, and that
- * time doubles with each relapse. A single silence is an ordinary outage, and is only remembered.
+ * time doubles with each relapse. A single silence or crash is an ordinary outage, and is only remembered.
  *
  * The records are in the metadata, so they outlast the leader. The times are on the leader's clock, and begin again with each leader.
  */
@@ -8,9 +8,10 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import { failedNodes, type NodeFailure } from "@effectmq/schemas/metadata/NodeAdmission"
 import * as Effect from "effect/Effect"
+import { isFinalized } from "../core/cluster/compatibility.js"
 import { failureRecordOf } from "../core/cluster/probation.js"
 import type { Image } from "../core/image/Image.js"
-import { groupsOf } from "../core/placement/Groups.js"
+import { groupsOf, isAlive } from "../core/placement/Groups.js"
 import * as Definitions from "../Definitions.js"
 
 const firstProbationMs = 15_000
@@ -22,12 +23,26 @@ const probationMsOf = (count: number): number => Math.min(probationMsMax, firstP
 
 export class Probations {
   private readonly fitSinceMsByNode = new Map<number, number>()
+  /** While this node follows: since when each node has been alive and on probation. */
+  private aliveSinceMsByNode = new Map<number, number>()
 
   constructor(private readonly write: (step: Definitions.Step) => Effect.Effect<unknown, MetadataError>) {}
 
-  /** This node does not lead. */
-  reset(): void {
+  /**
+   * This node does not lead. A leader of release 0.10.0 never ends a probation, so until the upgrade is finished, a follower ends those
+   * that have lasted for the longest time.
+   */
+  follow(image: Image, nowMs: number): Effect.Effect<void, MetadataError> {
     this.fitSinceMsByNode.clear()
+    const running = Definitions.list(image, failedNodes, defaultTenant).filter(
+      ({ name, value }) => value.isOnProbation && isAlive(image, Number(name)) && !isFinalized(image)
+    )
+    const sinceMsOf = (name: string) => this.aliveSinceMsByNode.get(Number(name)) ?? nowMs
+    const overdue = running.find(({ name }) => nowMs - sinceMsOf(name) >= probationMsMax)
+    this.aliveSinceMsByNode = new Map(running.map(({ name }) => [Number(name), sinceMsOf(name)]))
+    if (overdue === undefined) return Effect.void
+    const { name, revision, value } = overdue
+    return Effect.asVoid(this.write(Definitions.put(failedNodes, name, { ...value, isOnProbation: false }, revision)))
   }
 
   failed(image: Image, nodeId: number, { cause, reason }: NodeFailure): Effect.Effect<void, MetadataError> {
@@ -57,6 +72,7 @@ export class Probations {
 
   /** Ends the probations that are over, and forgets old failures. */
   review(image: Image, nowMs: number, isFit: (nodeId: number) => boolean): Effect.Effect<void, MetadataError> {
+    this.aliveSinceMsByNode.clear()
     return Effect.forEach(
       Definitions.list(image, failedNodes, defaultTenant),
       ({ name, revision, value }) => {

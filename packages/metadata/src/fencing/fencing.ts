@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { Controller, type ControllerService, type Leadership, stamp } from "../Controller.js"
 import { isAbsencePlanned } from "../core/cluster/admission.js"
-import { upgradeNeededToJoin } from "../core/cluster/compatibility.js"
+import { isFinalized, upgradeNeededToJoin } from "../core/cluster/compatibility.js"
 import { isOnProbation, probationOf } from "../core/cluster/probation.js"
 import type { Replica } from "../core/log/Replica.js"
 import { isAlive } from "../core/placement/Groups.js"
@@ -38,6 +38,8 @@ interface Fencer extends FencingParts {
   readonly options: LivenessOptions
   readonly patience: FencingPatience
   readonly probations: Probations
+  /** This process has seen another node lead. */
+  hasFollowed: boolean
 }
 
 /** A system refuses a connection to a closed port without delay. */
@@ -69,12 +71,17 @@ const lookAtLiveNode = (fencer: Fencer, leader: Leadership, { nodeId, rpcAddress
       silentMs > options.heartbeatMs * 2 &&
       Option.getOrElse(yield* Effect.timeoutOption(isRefused(nodeId, rpcAddress), refusalMsMax), () => false)
     const finding = detector.findingOf(nodeId)
+    // When a whole cluster stops, the last nodes cannot record that. A node that then merely starts late has not failed.
+    const hasRun = fencer.hasFollowed || nodeLiveness.hasSentHeartbeat(nodeId)
     if (isGone) {
       patience.hasStopped(nodeId)
-      yield* fence(fencer, leader, nodeId, "refuses connections and is fenced")
+      const reason = "its process ended repeatedly without an orderly stop"
+      const isCrash = (yield* fence(fencer, leader, nodeId, "refuses connections and is fenced")) && hasRun
+      // Release 0.10.0 shows the groups of a node on probation as moving, which would hold up an upgrade that kills its nodes.
+      if (isCrash && isFinalized(replica.image)) yield* probations.failed(replica.image, nodeId, { cause: "silence", reason })
     } else if (silentMs > patience.silentMsMaxOf(nodeId, silentMs, now)) {
       const reason = `its heartbeats to node ${fencer.nodeId} stopped repeatedly`
-      if (yield* fence(fencer, leader, nodeId, `missed heartbeats for ${silentMs} ms and is fenced`))
+      if ((yield* fence(fencer, leader, nodeId, `missed heartbeats for ${silentMs} ms and is fenced`)) && hasRun)
         yield* probations.failed(replica.image, nodeId, { cause: "silence", reason })
     } else if (finding?.needsFence === true) yield* fence(fencer, leader, nodeId, `is fenced, because ${finding.reason}`)
   })
@@ -112,8 +119,9 @@ const look = (fencer: Fencer) =>
     patience.observe(replica.image, now)
     const leader = controller.leadership()
     if (leader === undefined) {
+      fencer.hasFollowed ||= ![0, nodeId].includes(fencer.raft.status().leaderId)
       detector.reset()
-      return probations.reset()
+      return yield* probations.follow(replica.image, now)
     }
     nodeLiveness.begin(leader.term, now)
     nodeLiveness.looks(now, options.heartbeatMs * 2)
@@ -130,9 +138,7 @@ const look = (fencer: Fencer) =>
       yield* (node.fencedAtMs === undefined ? lookAtLiveNode : lookAtFencedNode)(fencer, leader, node, now)
     }
     const isFit = (other: number) =>
-      isAlive(replica.image, other) &&
-      nodeLiveness.isThere(other, now, options.silentMsMax / 2) &&
-      !detector.isUnfit(replica.image, other)
+      isAlive(replica.image, other) && nodeLiveness.isThere(other, now, options.silentMsMax / 2) && !detector.isUnfit(other)
     yield* probations.review(replica.image, now, isFit)
   })
 
@@ -142,7 +148,8 @@ export const fencing = (parts: FencingParts, options: LivenessOptions): Effect.E
     const probations = new Probations((step) =>
       Effect.provideService(Definitions.change(defaultTenant, [step]), Controller, parts.controller)
     )
-    const looked = look({ ...parts, options, patience: new FencingPatience(options.silentMsMax), probations })
+    const patience = new FencingPatience(options.silentMsMax)
+    const looked = look({ ...parts, options, patience, probations, hasFollowed: false })
     return Effect.forever(
       Effect.andThen(
         sleepUntilTick(options.heartbeatMs),

@@ -6,7 +6,7 @@
  */
 import type { NodeFailure } from "@effectmq/schemas/metadata/NodeAdmission"
 import type { HealthReport, Measurement } from "@effectmq/schemas/rpc/MetadataRpcs"
-import { isOnProbation } from "../core/cluster/probation.js"
+import { failureRecordOf, isOnProbation } from "../core/cluster/probation.js"
 import type { Image } from "../core/image/Image.js"
 import { groupOf, groupsOf, isAlive, isOffline, machineOf, quorumOf } from "../core/placement/Groups.js"
 
@@ -20,18 +20,25 @@ interface Evidence {
   reportedAtMs: number
   /** Grows while the node is slow, and shrinks twice as fast while it is not. */
   slowMs: number
+  /** The same for the time that its replicas need to store entries. It is kept only for a node that has failed recently. */
+  slowStoreMs: number
   /** Since when a fence has seemed necessary. */
   blockedSinceMs: number | undefined
 }
 
-/** A node is slow if it takes longer than `slowMsMin`, and `slowFactor` times as long as the others. */
-const slowMsMin = 150
+/**
+ * A node is slow if it takes longer than `slowMsMin`, and `slowFactor` times as long as the others. A commit includes a round trip, so its
+ * minimum is higher: a node in a distant site has not failed.
+ */
+const slowMsMin = { commit: 150, store: 50 }
 const slowFactor = 8
 const slowEvidenceMs = 10_000
+/** Every disk has a slow sync now and then, and that must not start a probation again. */
+const unfitEvidenceMs = 3_000
 /** An older report says nothing about the present. A fence waits this long too, so that it never rests on reports of different moments. */
 const reportAgeMsMax = 750
 
-const isSlow = (ownMs: number, othersMs: number): boolean => ownMs > Math.max(slowMsMin, slowFactor * othersMs)
+const isSlow = (ownMs: number, othersMs: number, msMin: number): boolean => ownMs > Math.max(msMin, slowFactor * othersMs)
 
 export class FailureDetector {
   /** What the leader asks all nodes to measure. */
@@ -43,7 +50,7 @@ export class FailureDetector {
   reported(nodeId: number, report: HealthReport, nowMs: number): void {
     const known = this.evidenceByNode.get(nodeId)
     if (known === undefined)
-      this.evidenceByNode.set(nodeId, { report, reportedAtMs: nowMs, slowMs: 0, blockedSinceMs: undefined })
+      this.evidenceByNode.set(nodeId, { report, reportedAtMs: nowMs, slowMs: 0, slowStoreMs: 0, blockedSinceMs: undefined })
     else Object.assign(known, { report, reportedAtMs: nowMs })
   }
 
@@ -72,6 +79,11 @@ export class FailureDetector {
       const isCutOff = report?.links === "failing" && this.isMajoritySound(image, nodeId, isSound)
       if (report?.commitMs !== undefined) evidence.slowMs += late === undefined ? -2 * passedMs : passedMs
       evidence.slowMs = isOnProbation(image, nodeId) ? 0 : Math.max(0, evidence.slowMs)
+      if (failureRecordOf(image, nodeId) === undefined) evidence.slowStoreMs = 0
+      else if (report?.storeMs !== undefined) {
+        const changeMs = this.storesSlowly(image, nodeId, report.storeMs) ? passedMs : -2 * passedMs
+        evidence.slowStoreMs = Math.max(0, Math.min(2 * unfitEvidenceMs, evidence.slowStoreMs + changeMs))
+      }
       evidence.blockedSinceMs = isStalled || isCutOff ? (evidence.blockedSinceMs ?? nowMs) : undefined
 
       if (!isFenced && report !== undefined) {
@@ -110,12 +122,17 @@ export class FailureDetector {
   }
 
   /** Whether a node that owns no groups shows that it would fail with them. */
-  isUnfit(image: Image, nodeId: number): boolean {
-    const { links, storeMs = 0 } = this.reportOf(nodeId) ?? {}
-    if (links === "failing") return true
+  isUnfit(nodeId: number): boolean {
+    const { links, storeMs } = this.reportOf(nodeId) ?? {}
+    const { slowStoreMs = 0 } = this.evidenceByNode.get(nodeId) ?? {}
+    return links === "failing" || (storeMs !== undefined && slowStoreMs >= unfitEvidenceMs)
+  }
+
+  private storesSlowly(image: Image, nodeId: number, storeMs: number): boolean {
+    if (storeMs <= slowMsMin.store) return false
     return groupsOf(image).some(({ replicas }) => {
       const othersMs = replicas.includes(nodeId) ? this.paceWithout(image, nodeId, replicas) : undefined
-      return othersMs !== undefined && isSlow(storeMs, othersMs)
+      return othersMs !== undefined && isSlow(storeMs, othersMs, slowMsMin.store)
     })
   }
 
@@ -125,10 +142,11 @@ export class FailureDetector {
   }
 
   /** The comparison in words, if the other replicas of the node's slowest group are much faster. */
-  private lateCommits(image: Image, nodeId: number, { commitMs = 0, slowest }: HealthReport): string | undefined {
+  private lateCommits(image: Image, nodeId: number, { commitMs = 0, slowest, storeMs = 0 }: HealthReport): string | undefined {
     const group = groupOf(image, slowest?.groupId)
     const othersMs = group?.primary === nodeId ? this.paceWithout(image, nodeId, group.replicas) : undefined
-    if (othersMs === undefined || !isSlow(commitMs, othersMs)) return undefined
+    const msMin = storeMs > slowMsMin.store ? slowMsMin.store : slowMsMin.commit
+    if (othersMs === undefined || !isSlow(commitMs, othersMs, msMin)) return undefined
     return `while the other replicas took ${othersMs} ms for a write`
   }
 

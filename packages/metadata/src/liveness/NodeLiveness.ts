@@ -68,6 +68,11 @@ export class NodeLiveness {
     return aheadMs === undefined ? undefined : nowMs + aheadMs
   }
 
+  /** Whether a heartbeat of the node has arrived in this leadership. */
+  hasSentHeartbeat(nodeId: number): boolean {
+    return this.clockAheadMsByNode.has(nodeId)
+  }
+
   /** Heard of in this leadership, within so many ms. */
   isThere(nodeId: number, nowMs: number, withinMs: number): boolean {
     const heardMs = this.heardMsByNode.get(nodeId)

@@ -29,7 +29,7 @@ const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Fin
 }
 
 const adviceByCause: Readonly<Record<NodeFailure["cause"], string>> = {
-  silence: "Check the node's network and its processor time.",
+  silence: "Check the node's log, its network and its processor time.",
   commits: "Check the node's disk, its processor time and the latency of its links.",
   links: "Check the MTU and the packet loss on these links, for example with ping -M do -s 1472."
 }
