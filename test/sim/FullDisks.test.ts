@@ -38,7 +38,7 @@ const withBallastOnly: Composition = (machine, { address, founders, nodeId }) =>
 
 const cases = [
   ["a producer", 1, storelessOwner],
-  ["another program", 8, nodesOf(3)]
+  ["another program", 11, nodesOf(3)]
 ] as const
 
 it.each(cases)("an operator frees the disks that %s has filled", async (cause, seed, nodes) => {

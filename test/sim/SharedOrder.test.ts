@@ -54,6 +54,8 @@ const placements = [
 ]
 
 // Jobs arrive at 15 to 20 a second. A job may fall behind by about one second, and by one more turn if its worker is slower than the others.
+// That second is the difference in waits below which busy workers exchange no jobs. Equal workers reach it too, if a slow commit makes one
+// shard group look idle for a moment, so that the others pass jobs to it.
 it.each([
   ["equal", [200, 200, 200], 15],
   ["equal and slow", [700, 700, 700], 6],
