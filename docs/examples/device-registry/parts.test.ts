@@ -1,4 +1,4 @@
-// The parts that are deployed, in the test broker and on a simulated cluster.
+// The parts and the definitions that are deployed, in the test broker and on a simulated cluster.
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -11,6 +11,7 @@ import { expect, it, onTestFinished } from "vitest"
 import { addDevice, openDatabase, removeDevice, setRights } from "./database.ts"
 import { partsFor } from "./parts.ts"
 
+const apply = new URL("cluster.yaml", import.meta.url)
 const patiently = { timeout: 30_000 }
 
 const registry = () => {
@@ -29,7 +30,7 @@ const registry = () => {
 
 const running = async () => {
   const { database, parts, secrets } = registry()
-  const broker = await startTestBroker({ parts })
+  const broker = await startTestBroker({ parts, apply })
   onTestFinished(() => broker.stop())
   const connect = async (username: keyof typeof secrets, password = secrets[username]) => {
     const client = await mqtt.connectAsync(broker.url, { username, password, protocolVersion: 5, reconnectPeriod: 0 })
@@ -54,6 +55,13 @@ it("a reading that is not a number is refused and counted", patiently, async () 
   const lamp = await connect("lamp")
   await expect(lamp.publishAsync("readings/lamp", "warm", { qos: 1 })).rejects.toThrow("Payload format invalid")
   expect(await (await fetch(`${broker.adminUrl}/metrics`)).text()).toContain("\nreadings_refused_total 1\n")
+})
+
+it("the rule reports a high reading", patiently, async () => {
+  const { broker, connect } = await running()
+  const lamp = await connect("lamp")
+  for (const degrees of ["5", "40"]) await lamp.publishAsync("readings/lamp", degrees, { qos: 1 })
+  expect(String((await broker.waitFor("alerts/heat"))[0]?.payload)).toBe('{"reading":"40"}')
 })
 
 it.each([
@@ -104,5 +112,5 @@ it("no reading is lost, whichever node or process fails", { timeout: 600_000 }, 
       goals: { "the backend has all readings": () => received.size === 10 }
     }
   }
-  await checkApplication(Presets.simulated(parts), application, { runs: 2 })
+  await checkApplication(Presets.simulated(parts, { apply }), application, { runs: 2 })
 })

@@ -188,8 +188,7 @@ const look =
     )
   }
 
-/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
-export const layerStrict = Layer.effectDiscard(
+const mounted = Layer.effectDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     const { gate } = server
@@ -211,4 +210,10 @@ export const layerStrict = Layer.effectDiscard(
       if (scrape !== undefined) yield* serveScrape(scrape, own)
     }
   })
-).pipe(Layer.provide(Layer.mergeAll(HistoryResource.layer, ClientTraces.layer, BackupParticipant.layer)))
+).pipe(Layer.provide([ClientTraces.layer, BackupParticipant.layer]))
+
+/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
+export const layerStrict = Layer.provide(mounted, HistoryResource.layer)
+
+/** For a simulation, in which the real disk must not be measured. */
+export const withoutHistory = Layer.provide(mounted, Layer.succeed(HistoryResource.History, { samples: () => [] }))

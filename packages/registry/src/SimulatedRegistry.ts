@@ -48,27 +48,29 @@ const serve = (server: Server, connection: Connection): ConnectionHandler => {
   return { onData: (chunk) => void stream.push(chunk), onDrain: () => {}, onClose: end, onShutdown: end }
 }
 
+export const simulatedGate: Effect.Effect<Gate, never, ServerSettings> = Effect.map(ServerSettings, ({ atStart, live }) => ({
+  token: atStart.settings["admin.token"],
+  signIn: live.map((now) => ({
+    plainHttp: now["admin.signIn.plainHttp"],
+    sessionMinutes: now["admin.signIn.sessionMinutes"]
+  })),
+  signIns: new SignIns(),
+  guesses: new WrongGuesses(),
+  // A simulated machine has no other accounts to keep out.
+  hasNoLogins: () => true
+}))
+
+export const withInlineInspector = Effect.provideService(Inspector, {
+  inspect: (name, given) => Effect.sync(() => answerTo(name, given))
+})
+
 /** `load` runs an `import()` while the simulation stands still. */
 export const layer = (load: <A>(module: () => Promise<A>) => Promise<A>): Layer.Layer<never, ListenError, Needs> =>
   Layer.effectDiscard(
     Effect.gen(function* () {
-      const { atStart, live } = yield* ServerSettings
-      const { settings } = atStart
+      const { settings } = (yield* ServerSettings).atStart
       if (!settings["registry.http.enabled"] || !settings["node.roles"].includes("broker")) return
-      const gate: Gate = {
-        token: settings["admin.token"],
-        signIn: live.map((now) => ({
-          plainHttp: now["admin.signIn.plainHttp"],
-          sessionMinutes: now["admin.signIn.sessionMinutes"]
-        })),
-        signIns: new SignIns(),
-        guesses: new WrongGuesses(),
-        // A simulated machine has no other accounts to keep out.
-        hasNoLogins: () => true
-      }
-      const handler = yield* Effect.provideService(restHandler(gate, settings["auth.cacheSeconds"], load), Inspector, {
-        inspect: (name, given) => Effect.sync(() => answerTo(name, given))
-      })
+      const handler = yield* withInlineInspector(restHandler(yield* simulatedGate, settings["auth.cacheSeconds"], load))
       const server = createServer(handler)
       const at = { kind: "tcp", host: settings["registry.http.host"], port: settings["registry.http.port"] } as const
       yield* (yield* Network).listen(at, (connection) => serve(server, connection))

@@ -4,6 +4,10 @@
  *
  * With an `Application`, its processes are the clients, they suffer faults of their own, and its invariants and goals are judged too.
  */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as Cause from "effect/Cause"
+import type * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type { Application } from "./Application.js"
 import { ApplicationRun, withHostNames } from "./application/ApplicationRun.js"
 import { amqpWorkload } from "./workloads/amqpWorkload.js"
@@ -23,7 +27,7 @@ import { s3Workload } from "./workloads/s3Workload.js"
 import { transactionWorkload } from "./workloads/transactionWorkload.js"
 import { type ApplicationScenario, processFaultsOf } from "./ProcessFault.js"
 import type { Scenario } from "./Scenario.js"
-import type { Composition } from "./SimulatedMachine.js"
+import type { Composition, NodeServices } from "./SimulatedMachine.js"
 
 const workloads = {
   mqtt: mqttWorkload,
@@ -80,17 +84,27 @@ const bucketFailureChance = 0.02
 /** If the owner of a deleted topic has crashed, another node removes its partitions after two minutes. */
 const cleanupExtraMs = 120_000
 
+/** Every node knows the result afterwards, so a client can begin at any of them. */
+const prepare = async (run: Run, preparation: Effect.Effect<void, unknown, NodeServices>): Promise<void> => {
+  const prepared = await run.nodes.find(({ roles }) => roles.includes("broker"))?.run(preparation)
+  if (prepared !== undefined && Exit.isFailure(prepared))
+    return run.violation(`the cluster cannot be prepared: ${Cause.squash(prepared.cause)}`)
+  for (const node of run.nodes) await node.run(Metadata.use(({ sync }) => sync))
+}
+
 const drive = async (
   run: Run,
   scenario: Scenario,
   protocols: ReadonlyArray<Protocol>,
-  application: ApplicationRun | undefined
+  application: ApplicationRun | undefined,
+  preparation: Effect.Effect<void, unknown, NodeServices> | undefined
 ): Promise<void> => {
   const { bucket, world } = run
   const nemesis = new Nemesis(run)
   const clients = () => run.clients.filter(({ successes }) => successes < 2).map(({ name }) => name)
   await run.until("the nodes start", () => run.nodes.flatMap((node) => node.problem ?? []))
   await run.until("the groups are replicated", () => unsettledGroups(run))
+  if (preparation !== undefined) await prepare(run, preparation)
   const running = protocols.map((protocol) => workloads[protocol](run))
   await run.until("the clients begin", clients)
   await application?.start()
@@ -136,6 +150,7 @@ export const simulateCluster = async (
     protocols = application === undefined ? ["mqtt", "kafka", "amqp"] : []
   }: ClusterSimulationOptions = {}
 ): Promise<ClusterOutcome> => {
+  const preparation = await composition.prepare?.()
   const run = new Run(
     application === undefined ? composition : withHostNames(composition),
     scenario,
@@ -147,7 +162,7 @@ export const simulateCluster = async (
   const { counts, violations, world } = run
   const restoreThresholds = lowersThresholds === true ? lowerThresholds(scenario.seed) : undefined
   await world
-    .run(() => drive(run, scenario, protocols, own))
+    .run(() => drive(run, scenario, protocols, own, preparation))
     .catch((error) => violations.length === 0 && violations.push(`thrown: ${error?.stack ?? error}`))
     .finally(restoreThresholds)
   return { violations, trace: [...world.trace], traceHash: world.traceHash, simulatedMs: world.nowMs, counts }

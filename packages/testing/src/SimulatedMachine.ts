@@ -17,6 +17,7 @@ import type { Disk } from "@effectmq/storage/disk/Disk"
 import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
 import type { ObjectStore } from "@effectmq/storage/ObjectStore"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 
 /** It fits `Machine` of the server. */
@@ -49,4 +50,7 @@ export interface NodeIdentity {
 /** Through these the simulation acts as an operator, and compares the replicas. */
 export type NodeServices = Metadata | Controller | ClusterControl | ShardEngines
 
-export type Composition = (machine: SimulatedMachine, node: NodeIdentity) => Layer.Layer<NodeServices, unknown>
+export type Composition = ((machine: SimulatedMachine, node: NodeIdentity) => Layer.Layer<NodeServices, unknown>) & {
+  /** Called before each run, so it may read files. Its result runs once on a broker, when the cluster has started and has no clients yet. */
+  readonly prepare?: () => Promise<Effect.Effect<void, unknown, NodeServices>>
+}

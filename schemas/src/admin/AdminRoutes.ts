@@ -37,6 +37,8 @@ const tables: ReadonlyArray<{ readonly hint?: RegExp; readonly load: () => Promi
   { hint: / \/(rules|connectors)/, load: async () => (await import("./routes/ruleRoutes.js")).ruleRoutes }
 ]
 
+export const loadAllRoutes = (): Promise<ReadonlyArray<Routes>> => Promise.all(tables.map(({ load }) => load()))
+
 export const loadRoute = async (name: RouteName): Promise<RouteWords> => {
   for (const { load } of [...tables.filter(({ hint }) => hint?.test(name)), ...tables]) {
     const routes = await load()

@@ -8,6 +8,8 @@ export interface TestBrokerOptions {
    * whole server, in a temporary directory, and serves Kafka and AMQP unless you turn them off.
    */
   readonly parts?: object
+  /** The file of `effectmq apply`, as a path, a file URL or its content. The test broker is then the whole server, as with `parts`. */
+  readonly apply?: string | object
   /** The MQTT port on 127.0.0.1. By default, the system chooses a free port. */
   readonly port?: number
   /** Passwords by user name. By default, every client may connect. */

@@ -134,3 +134,13 @@ it("the test broker ignores where the parts are deployed, keeps its users over a
   expect(String((await broker.waitFor("a"))[0].payload)).toBe("late")
   await client.endAsync()
 })
+
+it("the test broker applies a file, and names what is wrong with one", async () => {
+  const acme = { users: { alice: { password: "sesame" } }, acl: [{ effect: "deny", action: "publish", filter: "private/#" }] }
+  const broker = await startTestBroker({ apply: { tenants: { acme } } })
+  onTestFinished(() => broker.stop())
+  const client = await connectAsync(broker.url, { username: "acme:alice", password: "sesame", protocolVersion: 5 })
+  await expect(client.publishAsync("private/a", "", { qos: 1 })).rejects.toThrow("Not authorized")
+  await client.endAsync()
+  await expect(startTestBroker({ apply: { tenant: {} } })).rejects.toThrow("tenant")
+})

@@ -41,6 +41,8 @@ export interface SchedulerHost {
   /** Calls back with the time at which the running callback of the event loop ends, including its promises and fibers. */
   whenTaskEnds(callback: (atMs: number) => void): void
   report?(step: JobStep): void
+  /** Present in a simulation, which stands still until this real work is done. */
+  readonly outside?: <A>(work: () => Promise<A>) => Promise<A>
 }
 
 interface PausedJob {
@@ -76,7 +78,7 @@ export class Scheduler {
   private runningSinceMs = 0
   private isTaskEndAwaited = false
 
-  constructor(private readonly host: SchedulerHost) {}
+  constructor(readonly host: SchedulerHost) {}
 
   /** Runs the step in the next turn, or in a later one if other steps fill that turn. */
   enqueue(name: string, step: () => void, turns = eventLoop): void {

@@ -70,10 +70,16 @@ export class ThreadPool {
 
 /** Each process of a simulation has its own pool, because the calls of a killed process never end. */
 const poolsByProcess = new WeakMap<Scheduler, ThreadPool>()
+const simulatedHashesByProcess = new WeakMap<Scheduler, ThreadPool>()
 
 /** Runs a long call in its turn. See `ThreadPool.run`. */
 export const inThreadPool = <A>(kind: CallKind, call: () => Promise<A>): Promise<A> => {
   const scheduler = processScheduler.current()
+  const { outside } = scheduler.host
+  if (outside !== undefined && kind === "hash") {
+    // Hashes that run side by side would end in an order that no seed decides.
+    return simulatedHashesByProcess.getOrInsertComputed(scheduler, () => new ThreadPool(1)).run(kind, () => outside(call))
+  }
   let pool = poolsByProcess.get(scheduler)
   if (pool === undefined) poolsByProcess.set(scheduler, (pool = new ThreadPool(Number(env["UV_THREADPOOL_SIZE"]) || 4)))
   return pool.run(kind, call)

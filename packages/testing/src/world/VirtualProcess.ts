@@ -43,6 +43,7 @@ export interface Surroundings {
   /** Whose task is running. */
   readonly current: VirtualProcess
   note(text: string): void
+  outside<A>(work: () => Promise<A>): Promise<A>
 }
 
 /** Without stacks: those differ between machines, and traces must not. */
@@ -134,7 +135,10 @@ export class VirtualProcess implements Running {
 
   /** The clock stands still within a task, so the end of the task is known in advance. */
   private newScheduler(): Scheduler {
-    return new Scheduler({ whenTaskEnds: (callback) => callback(this.uptimeMs() + this.taskMs) })
+    return new Scheduler({
+      whenTaskEnds: (callback) => callback(this.uptimeMs() + this.taskMs),
+      outside: (work) => this.world.outside(work)
+    })
   }
 
   /** Tells once when it is killed, or that it is dead. Answers how to ask no more. */

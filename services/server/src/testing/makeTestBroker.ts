@@ -1,5 +1,5 @@
 /**
- * Builds the broker of `TestBroker` and `startTestBroker` on the loopback address: in memory, or as the whole server for a user's own parts.
+ * Builds the broker of `TestBroker` and `startTestBroker` on the loopback address: in memory, or as the whole server for a user's own parts and definitions.
  */
 import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
@@ -188,7 +188,9 @@ export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions 
   Effect.gen(function* () {
     const time = new TestTime()
     const recorder = new Recorder()
-    const backend: Backend = yield* options.parts === undefined ? inMemory(options, groups, time) : whole(options, groups, time)
+    const backend: Backend = yield* (options.parts ?? options.apply) === undefined
+      ? inMemory(options, groups, time)
+      : whole(options, groups, time)
     const scope = yield* Effect.scope
     const start = (settings: TestBrokerOptions) =>
       Effect.gen(function* () {

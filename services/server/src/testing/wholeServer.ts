@@ -1,16 +1,19 @@
 /**
- * The test broker for a user's own parts: the server that `effectmq start` runs, in a temporary directory and on free ports of 127.0.0.1.
+ * The test broker for a user's own parts and definitions: the server that `effectmq start` runs, in a temporary directory and on free ports of 127.0.0.1.
  */
 import { randomBytes } from "node:crypto"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import process from "node:process"
 import { AdminServer } from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { GivenTime } from "@effectmq/runtime/clock/GivenTime"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { adminPortOverHttp } from "@effectmq/schemas/apply/AdminPort"
+import { planFile, runPlan } from "@effectmq/schemas/apply/Plan"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,6 +25,7 @@ import * as Server from "../Server.js"
 import { ExtraEngines } from "../storage/Storage.js"
 import type { TestBrokerOptions } from "../TestBrokerService.js"
 import { withoutDeploymentKeys } from "./deploymentKeys.js"
+import { readApplyFile } from "./readApplyFile.js"
 
 const temporaryDirectory = Effect.acquireRelease(
   Effect.promise(() => mkdtemp(join(tmpdir(), "effectmq-test-"))),
@@ -50,7 +54,7 @@ const placeOf = (options: TestBrokerOptions, adminPort: number) => ({
 /** The data and the admin API's address outlive a restart. `defaults` are settings that the parts and the options override. */
 export const wholeServer = (options: TestBrokerOptions, defaults: object, time: Time) =>
   Effect.gen(function* () {
-    const { parts = {}, users = {} } = options
+    const { apply, parts = {}, users = {} } = options
     assertParts(parts)
     const directory = yield* temporaryDirectory
     const token = randomBytes(24).toString("hex")
@@ -58,15 +62,18 @@ export const wholeServer = (options: TestBrokerOptions, defaults: object, time: 
     let adminPort = 0
     const adminUrl = () => `http://127.0.0.1:${adminPort}`
 
-    const addUser = async ([name, password]: readonly [string, string]) => {
-      const answer = await fetch(`${adminUrl()}/api/v1/users/${encodeURIComponent(name)}`, {
-        method: "PUT",
-        headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
-        body: JSON.stringify({ password })
+    const admin = adminPortOverHttp(({ body = null, headers, method, path }) =>
+      Effect.promise(async () => {
+        const answer = await fetch(adminUrl() + path, { method, body, headers: { ...headers, authorization: `Bearer ${token}` } })
+        return { status: answer.status, text: await answer.text() }
       })
-      const text = await answer.text()
-      if (!answer.ok) throw new Error(`the user ${name} cannot be added: ${text}`)
-    }
+    )
+
+    const define = Effect.gen(function* () {
+      if (apply !== undefined) yield* runPlan(yield* planFile(admin, yield* readApplyFile(apply), { environment: process.env }))
+      for (const [name, password] of Object.entries(users))
+        yield* admin("PUT /users/:name", { params: { name }, body: { password } })
+    })
 
     const build = (ports: TestBrokerOptions) =>
       Effect.gen(function* () {
@@ -81,7 +88,7 @@ export const wholeServer = (options: TestBrokerOptions, defaults: object, time: 
         Context.get(context, NodeState).phase = "serving"
         const isFirstStart = adminPort === 0
         adminPort = Context.get(context, AdminServer).port
-        if (isFirstStart) for (const user of Object.entries(users)) yield* Effect.promise(() => addUser(user))
+        if (isFirstStart) yield* define
         return context
       }).pipe(Effect.mapError(startErrorOf), Effect.orDie)
 
