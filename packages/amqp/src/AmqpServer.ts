@@ -4,6 +4,7 @@
  * `AmqpServer.layerStrict(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
  */
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/nodes/listenForClients"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
@@ -112,9 +113,10 @@ const make = (given: AmqpServerOptions) =>
     const connections = new Set<ServedConnection>()
 
     const queues = yield* Queues
-    const block = new PublisherBlock(alarms, queues.pressure, yield* HeapWatch)
+    const budget = yield* MemoryBudget
+    const block = new PublisherBlock(alarms, queues.pressure, yield* HeapWatch, budget)
     queues.pressure.onWritten = block.update
-    const blockedBy = () => block.reason
+    const blockedBy = (tenant?: string) => block.reasonFor(tenant)
     const pipeline = yield* makePipeline
     const countRefusal = () => void counters.forwardsRefused++
     const ports = yield* loginPorts
@@ -146,12 +148,14 @@ const make = (given: AmqpServerOptions) =>
       dropped: dropped.report,
       leave: changes.leave,
       followAlarm: (listener) => {
-        listener(block.reasonForNodes)
-        return block.onChange(() => listener(block.reasonForNodes))
+        const tell = () => listener(block.reasonForNodes, block.tenants)
+        tell()
+        return block.onChange(tell)
       },
       locator: () => options.current.queueLocator ?? "balanced",
       reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
     })
+    yield* budget.tenants.count((add) => hosts.forEachStoredQueue((queue, tenant) => add(tenant, queue.memoryBytes ?? 0)))
     yield* eventSource?.attach(hosts) ?? Effect.void
     const homes = { of: hosts.home }
     const { groups, relay } = yield* ClusterContext

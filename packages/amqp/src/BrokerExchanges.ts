@@ -76,7 +76,7 @@ const publish = (
   const own = { host, context, rights, exchange, message: given, tenant, clientId, user }
   const denial = denialOf(own)
   if (denial !== undefined) return done(denial)
-  const blocked = context.blockedBy()
+  const blocked = context.blockedBy(tenant)
   if (blocked !== undefined) return done(unavailable(`the node is ${blocked}`))
   const { message = given, refusal, trace } = (sender.skipsInterceptors === true ? undefined : passOwn(own)) ?? {}
   if (refusal !== undefined) return settleRefusal(refusal, done)

@@ -2,6 +2,7 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
+import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { untilConfirmed, type WhenOwned } from "@effectmq/cluster/ownership/Ownership"
 import { type ActiveGroup, areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/scheduling/groupTime"
@@ -56,15 +57,18 @@ export class Queues extends Context.Service<Queues, QueuesService>()("@effectmq/
 
 const declaration: QueuesService["declaration"] = (definition, policy) => declarationOf(definition, policy?.definition)
 
-export const layerMemory: Layer.Layer<Queues> = Layer.sync(Queues, () => {
-  const turns = new Turns(systemTime)
-  const budget = new QueueMemory()
-  return {
-    pressure: new WritePressure(),
-    declaration,
-    open: (_, declared, host) => Effect.sync(() => new MessageQueue(declared, host, turns, budget, noStorage))
-  }
-})
+export const layerMemory: Layer.Layer<Queues> = Layer.effect(
+  Queues,
+  Effect.map(MemoryBudget, (budget): QueuesService => {
+    const turns = new Turns(systemTime)
+    const memory = new QueueMemory(undefined, undefined, budget)
+    return {
+      pressure: new WritePressure(),
+      declaration,
+      open: (_, declared, host) => Effect.sync(() => new MessageQueue(declared, host, turns, memory, noStorage))
+    }
+  })
+)
 
 /** An engine that is not here is refused where the queue names it, and without effect where a policy does. */
 const withEngine = (engines: ShardEnginesService, definition: QueueDefinition, declared: QueueDeclaration): QueueDeclaration => {

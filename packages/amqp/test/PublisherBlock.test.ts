@@ -1,3 +1,6 @@
+import { Budget, memoryStage } from "@effectmq/runtime/memory/MemoryBudget"
+import * as Effect from "effect/Effect"
+import * as Scope from "effect/Scope"
 import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { expect, it } from "vitest"
@@ -50,4 +53,37 @@ it("a nearly full heap blocks publishers in a composition without alarms", () =>
     return block.reason
   }
   expect([79, 85, 69].map(reasonAt)).toEqual([undefined, "low on memory", undefined])
+})
+
+it("a lack of memory for which one tenant is to blame does not block the tenants that hold little", () => {
+  const budget = new Budget({ workingBytes: 6400, stage: memoryStage.refusing })
+  const bytesByTenant = { loud: 3000, quiet: 10 }
+  budget.tenants.areSeveral = () => true
+  const counted = budget.tenants.count((add) => {
+    for (const [tenant, bytes] of Object.entries(bytesByTenant)) add(tenant, bytes)
+  })
+  Effect.runSync(Scope.provide(counted, Scope.makeUnsafe()))
+  const names = ["memory-high"]
+  const alarms = { active: () => names.map((name) => ({ name, message: "", raisedAtMs: 0, clearedAtMs: undefined })) }
+  const block = new PublisherBlock(alarms, new WritePressure(), undefined, budget)
+  const link = new WritePressure()
+  block.onChange(() => Object.assign(link, { alarm: block.reasonForNodes, alarmTenants: block.tenants }))
+  const blocked = () => {
+    budget.tenants.survey(true)
+    block.alarmsChanged()
+    const here = Object.keys(bytesByTenant).filter((tenant) => block.reasonFor(tenant) !== undefined)
+    expect(Object.keys(bytesByTenant).filter((tenant) => link.alarmFor(tenant) !== undefined)).toEqual(here)
+    return here
+  }
+  expect(blocked()).toEqual(["loud"])
+  expect(block.reasonFor(undefined)).toBe("low on memory")
+  bytesByTenant.quiet = 100
+  expect(blocked()).toEqual(["loud", "quiet"])
+  bytesByTenant.quiet = 10
+  budget.update({ isExhausted: true })
+  expect(blocked()).toEqual(["loud", "quiet"])
+  budget.update({ isExhausted: false })
+  expect(blocked()).toEqual(["loud"])
+  names.push("storage-takes-no-writes")
+  expect(blocked()).toEqual(["loud", "quiet"])
 })

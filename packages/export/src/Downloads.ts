@@ -15,7 +15,7 @@ import { affordableExports } from "./exportMemory.js"
 /** A client may pause for `idleMsMax`, but only for `contendedIdleMsMax` while another export waits for its turn. */
 const idleMsMax = 10 * 60_000
 const contendedIdleMsMax = 10_000
-/** A paused export also keeps the encoder's thread, so it ends this soon while the node slows its clients. */
+/** A paused export also keeps the encoder's thread, so it ends this soon while the node disconnects its stalled clients. */
 const sheddingIdleMsMax = 2000
 const waitMsMax = 2 * contendedIdleMsMax
 const checkEveryMs = 500

@@ -95,8 +95,11 @@ it.effect("a paused download ends while the node sheds stalled clients", ({ onTe
   Effect.gen(function* () {
     const downloads = new Downloads(budget)
     const [paused, reading] = [yield* start(downloads, "a", "pauses"), yield* start(downloads, "a", "reads")]
-    budget.update({ stage: memoryStage.shedding })
+    budget.update({ stage: memoryStage.slowing })
     onTestFinished(() => budget.update({ stage: memoryStage.normal }))
+    yield* TestClock.adjust("3 seconds")
+    expect(paused.state.isDisconnected).toBe(false)
+    budget.update({ stage: memoryStage.shedding })
     yield* TestClock.adjust("3 seconds")
     expect([paused.state.isDisconnected, reading.state.isDisconnected]).toEqual([true, false])
   })

@@ -116,6 +116,10 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
     return this.adoption?.isReading !== true
   }
 
+  get memoryBytes(): number {
+    return this.lanes.reduce((sum, { windowBytes }) => sum + windowBytes, this.heldBytes)
+  }
+
   counts(): QueueCounts {
     return {
       ready: this.readyCount + this.late.length,

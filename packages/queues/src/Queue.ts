@@ -131,6 +131,8 @@ export interface Queue {
   readonly fault?: string | undefined
   /** Of a stream whose topic was created for it: the name of that. */
   readonly ownTopic?: string | undefined
+  /** The bytes of the messages that it holds in memory. */
+  readonly memoryBytes?: number
   counts(): QueueCounts
   totals?(): QueueTotals
   /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */

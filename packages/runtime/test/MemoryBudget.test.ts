@@ -16,6 +16,10 @@ describe("allowances", () => {
     expect(feedsAt(2 ** 36, memoryStage.shedding)).toBe(1 / 32)
   })
 
+  it("give each connection of a large node only the minimum while clients are slowed", () => {
+    expect(new Budget({ workingBytes: 2 ** 34, stage: memoryStage.slowing }).of.connectionOutput.bytesMax).toBe(0)
+  })
+
   it("are all unlimited without a budget", () => {
     expect(Object.entries(noBudget.of).filter(([, { bytesMax }]) => bytesMax !== Number.POSITIVE_INFINITY)).toEqual([])
   })
@@ -53,7 +57,7 @@ describe("allowances", () => {
 })
 
 describe("tenants", () => {
-  const refusedWith = (mebibytes: Record<string, number>, stage: MemoryStage = memoryStage.normal, areSeveral = true) => {
+  const budgetWith = (mebibytes: Record<string, number>, stage: MemoryStage = memoryStage.normal, areSeveral = true) => {
     const budget = new Budget({ workingBytes: 800 * mebibyte, stage })
     budget.tenants.areSeveral = () => areSeveral
     const counted = budget.tenants.count((add) => {
@@ -61,8 +65,17 @@ describe("tenants", () => {
     })
     Effect.runSync(Scope.provide(counted, Scope.makeUnsafe()))
     budget.tenants.survey(stage > memoryStage.normal)
-    return Object.keys(mebibytes).filter((tenant) => budget.refusesState(tenant))
+    return budget
   }
+  const refusedWith = (...given: Parameters<typeof budgetWith>) => {
+    const budget = budgetWith(...given)
+    return Object.keys(given[0]).filter((tenant) => budget.refusesState(tenant))
+  }
+
+  it("that hold the most get little room for consumer groups", () => {
+    const budget = budgetWith({ loud: 600, quiet: 1 })
+    expect(["loud", "quiet"].map((tenant) => budget.ofTenant("consumerGroups", tenant).bytesMax / mebibyte)).toEqual([12.5, 400])
+  })
 
   it("that hold the most are refused before memory is short", () => {
     expect(refusedWith({ loud: 590, quiet: 1 })).toEqual([])

@@ -252,8 +252,8 @@ export const QueueNotice = orLaterKinds(
     kind("demoted", { ranks: Schema.Array(Schema.Tuple([consumer, Schema.Number])) }),
     /** A planned move has stored these deliveries, which were only in memory. */
     kind("placed", { places: Schema.Array(Schema.Tuple([Schema.Number, Place])) }),
-    /** The server's node is short of memory or disk; without `reason`, no longer. */
-    kind("alarm", { reason: OptionalText }),
+    /** The server's node is short of memory or disk; without `reason`, no longer. With `tenants`, only their publishers must wait. */
+    kind("alarm", { reason: OptionalText, tenants: Schema.optional(Schema.Array(Schema.String)) }),
     /** With its message. */
     kind("letter", {
       handle,

@@ -84,7 +84,7 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
 const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const given = yield* request.body({ bytesMax: publishBytesMax, hasBigInts: true })
   const { context, host, rights, tenantId, user } = yield* access
-  const blocked = context.blockedBy()
+  const blocked = context.blockedBy(tenantId)
   if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
   const original = yield* messageOf(given, context.nowMs())
   noteAllocated(original.bodySize)

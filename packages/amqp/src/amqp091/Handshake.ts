@@ -64,6 +64,7 @@ interface OpeningConnection
   tap: PacketTap | undefined
   tuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void
   reviewRights(): void
+  followAlarm(): void
   handTo(take: (first: ReadonlyArray<Buffer>) => ConnectionHandler): void
   closeOnRequest(): void
 }
@@ -264,6 +265,7 @@ export class Handshake implements LoginWaiter {
         const principal = opened.principal()
         if (principal?.external !== undefined) connection.username = principal.user
         connection.budget.tenant = opened.tenant ?? ""
+        connection.followAlarm()
         connectionOpened(connection, "AMQP 0-9-1")
         this.stage = "running"
         connection.output.established()

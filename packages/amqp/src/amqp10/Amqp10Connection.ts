@@ -218,6 +218,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     this.frameMax = Math.min(open.maxFrameSize, frameMax)
     this.splitter.frameMax = frameMax
     this.budget.tenant = opened.tenant ?? ""
+    this.followAlarm()
     connectionOpened(this, "AMQP 1-0")
     output.established()
     output.setIdleTimeout(heartbeatSeconds * 1000)

@@ -36,7 +36,7 @@ export interface SpreadPorts {
   /** Ends the connections of these virtual hosts, in steps. `done` also waits for those of earlier calls. */
   readonly leave: (hosts: ReadonlySet<VirtualHost>, done?: () => void) => void
   /** Tells why this node's alarms block publishers, at once and after each change. Returns how to stop that. */
-  readonly followAlarm: (listener: (reason: string | undefined) => void) => () => void
+  readonly followAlarm: (listener: (reason: string | undefined, tenants?: ReadonlyArray<string>) => void) => () => void
 }
 
 export interface NodeParts extends NodeLinks {
@@ -76,7 +76,7 @@ export class GroupHosts extends VirtualHosts {
       const ownQueue = (tenant: string, name: string, id: string): Queue | undefined => made?.unplacedQueue(tenant, name, id)
       const group = yield* GroupQueues.make(active, metadata, transport, spread.dropped, node && { ...node, ownQueue })
       const { run, time } = group
-      const stopAlarm = spread.followAlarm((reason) => group.server.setAlarm(reason))
+      const stopAlarm = spread.followAlarm((reason, tenants) => group.server.setAlarm(reason, tenants))
       yield* Effect.addFinalizer(() => Effect.sync(stopAlarm))
       yield* removeLeftovers(active.groupId, metadata, controller, parts.queues)
       const placing: PlacingPorts = {

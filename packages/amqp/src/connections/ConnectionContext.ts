@@ -165,6 +165,6 @@ export interface ConnectionContext {
   readonly pressure: WritePressure
   readonly audit: AuditService
   /** Why publishers have to wait; undefined: they need not. */
-  blockedBy(): string | undefined
+  blockedBy(tenant?: string): string | undefined
   log(level: "debug" | "info" | "warn", message: string, fields: Readonly<Record<string, string | number>>): void
 }

@@ -133,7 +133,8 @@ export class Intake {
 
   /** Why it may not publish: an alarm of this node, or of one that has its queues. */
   blockedBy(): string | undefined {
-    return this.owner.context.blockedBy() ?? this.alarmed?.alarm
+    const tenant = this.owner.opened?.tenant
+    return this.owner.context.blockedBy(tenant) ?? this.alarmed?.alarmFor(tenant)
   }
 
   /** Called after each frame with the work that it caused. */

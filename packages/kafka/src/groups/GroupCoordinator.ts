@@ -45,6 +45,10 @@ export class GroupCoordinator {
     return Effect.map(GroupRuntime.open(shard, time, limits, topics), (runtime) => new GroupCoordinator(runtime, topics))
   }
 
+  get memoryBytes(): number {
+    return this.runtime.memory.usedBytes
+  }
+
   get size(): number {
     return this.runtime.size
   }

@@ -62,7 +62,7 @@ export class GroupRuntime {
     budget: Budget
   ) {
     this.limits = { ...limits }
-    this.memory = new GroupMemory(this.limits, budget.of.consumerGroups)
+    this.memory = new GroupMemory(this.limits, budget.ofTenant("consumerGroups", shard.id.tenant))
     this.log = new CoordinatorLog(shard, time, () => topics.tenantCreatedAtMs)
     this.deleted = new DeletedTopicOffsets(this.groupsById, this.memory, this.log, time)
     this.applier = new CommitApplier(topics, this.memory)

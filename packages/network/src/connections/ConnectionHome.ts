@@ -52,6 +52,8 @@ const answerTimeoutMs = 60_000
 
 const crowdedConnectionsMin = 512
 
+const saturatedBytesMin = 64 * 1024
+
 const expire = (connection: StreamConnection): void => {
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
   else if (!connection.isEstablished) connection.close("connect-timeout")
@@ -126,11 +128,11 @@ export class ConnectionHome implements ConnectionHost {
 
   /** Unsent output above which a connection is saturated. While memory is short, a client that does not read gets little more. */
   get saturatedBytes(): number {
-    return this.output.capped(this.highWaterMarkBytes)
+    return Math.min(this.highWaterMarkBytes, Math.max(saturatedBytesMin, this.output.bytesMax))
   }
 
   get lowWaterMarkBytes(): number {
-    return Math.min(this.options.lowWaterMarkBytes, this.output.bytesMax / 4)
+    return Math.min(this.options.lowWaterMarkBytes, Math.max(saturatedBytesMin, this.output.bytesMax) / 4)
   }
 
   /** For a socket that has just been accepted. */

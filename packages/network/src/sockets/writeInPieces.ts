@@ -5,14 +5,15 @@
 import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Duplex } from "node:stream"
 
-/** The size of one TLS record. Each piece takes a turn of the event loop. */
-const pieceBytesMin = 16_000
+/** Each piece takes a turn of the event loop. Without any share, a piece is one TLS record. */
+const [pieceBytesMin, recordBytes] = [64 * 1024, 16_000]
 
 type Done = (error?: Error | null) => void
 
 /** Like `socket.write`. */
 export const writeInPieces = (socket: Duplex, bytes: Buffer, done: Done, budget: Budget): void => {
-  const pieceBytes = Math.max(pieceBytesMin, budget.of.tlsWrite.bytesMax)
+  const { bytesMax } = budget.of.tlsWrite
+  const pieceBytes = bytesMax === 0 ? recordBytes : Math.max(pieceBytesMin, bytesMax)
   if (bytes.length <= pieceBytes || !("encrypted" in socket)) return void socket.write(bytes, done)
   // A stream that has `_writev` would join the waiting pieces again.
   Object.assign(socket, { _writev: undefined })

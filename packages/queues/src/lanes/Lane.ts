@@ -48,7 +48,8 @@ export interface LaneOwner {
 export class Lane implements LaneStoreOwner {
   private readonly returned = new Returned(orderOf)
   private readonly window = new Fifo<Entry>()
-  private windowBytes = 0
+  /** The bytes of the waiting messages that are in memory. */
+  windowBytes = 0
   private nextOrder = 0
   private isLoading = false
   private loadOffset = 0

@@ -13,6 +13,8 @@ const appendingBytesMax = 24 * 1024 * 1024
 export class WritePressure {
   /** Of the branch for a link: why the node at its other end wants publishers to wait. */
   alarm: string | undefined = undefined
+  /** The only tenants to which `alarm` applies. undefined means all. */
+  alarmTenants: ReadonlyArray<string> | undefined = undefined
   /** Of the root: called after each write to any store, so that a disk reserve is noticed before the next timer. */
   onWritten: (() => void) | undefined = undefined
   /** Of the root: set while a disk reserve blocks this node's publishers. */
@@ -63,6 +65,10 @@ export class WritePressure {
     root.roomBytes = Number.POSITIVE_INFINITY
     for (const roomBytes of root.rooms) root.roomBytes = Math.min(root.roomBytes, roomBytes())
     return root.roomBytes
+  }
+
+  alarmFor(tenant: string | undefined): string | undefined {
+    return tenant !== undefined && this.alarmTenants?.includes(tenant) === false ? undefined : this.alarm
   }
 
   /** Whether a node at the other end of any link has given this reason to wait. */

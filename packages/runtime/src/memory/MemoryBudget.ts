@@ -53,6 +53,7 @@ const fractionOf = (share: Share, { isExhausted, isHeapFull, lacksFailoverRoom, 
   const isRefusing =
     stage === memoryStage.refusing || isExhausted || (share.isMovable === true && (isHeapFull || lacksFailoverRoom))
   if (isRefusing && share.refusing !== undefined) return share.refusing
+  if (stage >= memoryStage.shedding && share.shedding !== undefined) return share.shedding
   if (stage >= memoryStage.slowing && share.slowing !== undefined) return share.slowing
   return stage >= memoryStage.reclaiming ? (share.short ?? share.usual) : share.usual
 }
@@ -98,6 +99,17 @@ export class Budget {
   /** Lets the waiters of all parts check again. */
   wake(): void {
     for (const allowance of Object.values(this.of)) allowance.wake()
+  }
+
+  /** The only tenants that the last stage restricts. undefined means all. The list stays the same object until it changes. */
+  get restrictedTenants(): ReadonlyArray<string> | undefined {
+    return this.measured.isExhausted || this.measured.isHeapFull ? undefined : this.tenants.unspared
+  }
+
+  /** The limit of a part for one tenant. While the tenant is heavy, it gets no more than a tenant that holds little. */
+  ofTenant(part: Part, tenant: string): Allowance {
+    const { [part]: share, lightTenant } = this.of
+    return new Allowance(() => (this.tenants.isHeavy(tenant) ? share.capped(lightTenant.bytesMax) : share.bytesMax))
   }
 
   /** Whether the tenant must not add state that stays in memory. `isMovable` state would move to another node if this one failed. */

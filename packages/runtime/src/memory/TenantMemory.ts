@@ -22,7 +22,8 @@ export class TenantMemory {
   /** The only tenant of a cluster has nobody to leave room for. */
   areSeveral: () => boolean = () => false
   largest: TenantHolding | undefined = undefined
-  private bytesByTenant = new Map<string, number>()
+  /** While a heavy tenant is to blame for a shortage, the tenants that do not hold little. They are few. */
+  unspared: ReadonlyArray<string> | undefined = undefined
   private readonly heavy = new Set<string>()
 
   constructor(private readonly limits: Readonly<Record<"tenants" | "heavyTenant" | "lightTenant", Allowance>>) {}
@@ -41,12 +42,13 @@ export class TenantMemory {
 
   /** Whether the tenant holds little, and a heavy tenant is to blame for the shortage. */
   isSpared(tenant: string): boolean {
-    return this.heavy.size > 0 && (this.bytesByTenant.get(tenant) ?? 0) < this.limits.lightTenant.bytesMax
+    return this.unspared?.includes(tenant) === false
   }
 
   /** Takes the place of a survey while so much memory is free that no tenant can be heavy. */
   clear(): void {
     this.largest = undefined
+    this.unspared = undefined
     this.heavy.clear()
   }
 
@@ -60,14 +62,16 @@ export class TenantMemory {
         freeBytes -= bytes
       })
     }
-    this.bytesByTenant = bytesByTenant
     let largest: TenantHolding | undefined
     for (const [tenant, bytes] of bytesByTenant) if (bytes > (largest?.bytes ?? 0)) largest = { tenant, bytes }
     this.largest = largest
     heavy.clear()
-    if (largest === undefined || !this.areSeveral()) return
-    if (isShort && largest.bytes >= limits.heavyTenant.bytesMax) heavy.add(largest.tenant)
-    const fairBytes = Math.max(heldPerFreeMax * freeBytes, limits.lightTenant.bytesMax)
-    for (const [tenant, bytes] of bytesByTenant) if (bytes >= fairBytes) heavy.add(tenant)
+    const large = [...bytesByTenant].filter(([, bytes]) => bytes >= limits.lightTenant.bytesMax)
+    if (largest !== undefined && this.areSeveral()) {
+      if (isShort && largest.bytes >= limits.heavyTenant.bytesMax) heavy.add(largest.tenant)
+      for (const [tenant, bytes] of large) if (bytes >= heldPerFreeMax * freeBytes) heavy.add(tenant)
+    }
+    const unspared = heavy.size > 0 ? large.map(([tenant]) => tenant).sort() : undefined
+    if (unspared?.join() !== this.unspared?.join()) this.unspared = unspared
   }
 }

@@ -12,6 +12,8 @@ export interface Share {
   readonly short?: number
   /** The fraction while clients are slowed. */
   readonly slowing?: number
+  /** The fraction while stalled clients are disconnected. */
+  readonly shedding?: number
   /** The fraction while new state is refused. */
   readonly refusing?: number
   /** The fraction once refusing new state has not been enough. */
@@ -31,16 +33,16 @@ export const shares = {
   configuredConnections: { short: 1 / 2, isBurst: true },
   /** Answers that may be shorter than was asked for. */
   answers: { usual: 0, ofSpare: 1 },
-  /** The unsent output at which a connection is saturated. */
-  connectionOutput: { slowing: 1 / 1280 },
+  /** The unsent output at which one connection is saturated. A larger node has more connections, so each gets the minimum under pressure. */
+  connectionOutput: { slowing: 0 },
   /** The unread input of the senders that stay connected in a burst. */
   burstInput: { usual: 1 / 8, ofSpare: 4 },
   arrivals: { usual: 1 / 8 },
   handshakes: { usual: 1 / 8 },
   /** Handshakes and HTTP connections whose clients can still make them take far more than usual. */
   newcomers: { usual: 0, ofSpare: 1 },
-  /** One write to a TLS connection. */
-  tlsWrite: { usual: 1 / 1280, short: 1 / 5000 },
+  /** One write to a TLS connection, which keeps a buffer of that size. */
+  tlsWrite: { usual: 1 / 5000, short: 0 },
   grpcCalls: { usual: 1 / 4 },
   grpcWindow: { usual: 1 / 512 },
   httpRequests: { usual: 1 / 4, isBurst: true },
@@ -153,7 +155,7 @@ export const shares = {
   icebergFile: { usual: 1 / 16 },
   exports: { usual: 1 / 4 },
   /** The exports whose clients have stopped reading. */
-  pausedExports: { slowing: 0 },
+  pausedExports: { shedding: 0 },
   /** The decoded values of one payload. */
   decoding: { usual: 1 / 8 },
   jq: { usual: 1 / 3 }

@@ -14,7 +14,10 @@ const lingerForNoTime = Int32Array.of(1, 0)
 /** The system writes whole segments, so it takes up to this much beyond the limit. */
 const segmentBytesMax = 64 * 1024
 const unsentBytesMax = 4 * 1024 * 1024
-/** The input buffer of a fast sender grows to megabytes, and fills when the broker slows it. A fixed size costs speed over long distances. */
+/**
+ * The input buffer of a fast sender grows to megabytes, and fills when the broker slows it. Linux cannot bound that growth for one socket.
+ * It can only fix the size, by default at no more than about 200 KiB, which slows distant senders. A larger node's share would exceed that.
+ */
 const fixedInputBelowBytes = 1024 * 1024 * 1024
 
 const descriptorOf = (socket: { fd?: number; _handle?: { fd?: number } | null }): number => socket._handle?.fd ?? socket.fd ?? -1

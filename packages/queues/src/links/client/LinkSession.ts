@@ -106,8 +106,10 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
       const consumer = this.consumers.get(notice.consumer) ?? this.formerConsumers.get(notice.consumer)
       consumer?.cancelled(notice.reason)
       if (notice.reason === "timeout") this.formerConsumers.delete(notice.consumer)
-    } else if (notice.is === "alarm") this.pressure.alarm = notice.reason
-    else this.owner.notice(notice, message)
+    } else if (notice.is === "alarm") {
+      this.pressure.alarm = notice.reason
+      this.pressure.alarmTenants = notice.tenants
+    } else this.owner.notice(notice, message)
   }
 
   private greet(): void {

@@ -86,6 +86,7 @@ export class QueueServer implements SessionServer {
   private readonly sessionsByName = new Map<string, ServedSession>()
   private readonly epochsByGroup = new Map<number, number>()
   private alarm: string | undefined
+  private alarmTenants: ReadonlyArray<string> | undefined
   private isStopped = false
   /** Set before a planned move. The server then takes no publishes and makes no deliveries, but still takes acknowledgements. */
   isLeaving = false
@@ -148,10 +149,11 @@ export class QueueServer implements SessionServer {
   }
 
   /** Why those who publish to its queues have to wait; undefined: they need not. */
-  setAlarm(reason: string | undefined): void {
-    if (reason === this.alarm) return
+  setAlarm(reason: string | undefined, tenants?: ReadonlyArray<string>): void {
+    if (reason === this.alarm && tenants === this.alarmTenants) return
     this.alarm = reason
-    for (const { wire } of this.sessionsByName.values()) wire.control({ is: "alarm", reason })
+    this.alarmTenants = tenants
+    for (const { wire } of this.sessionsByName.values()) wire.control({ is: "alarm", reason, tenants })
   }
 
   /** Its group leaves the node: what others hold is ready again before the queues are stored. */
@@ -222,7 +224,7 @@ export class QueueServer implements SessionServer {
       session.link = this.resumptions.linkOf(`${group}/${name}`, linkId)
       session.wire.control({ is: "welcome", epoch: this.resumptions.nodes.epoch })
     }
-    if (this.alarm !== undefined) session.wire.control({ is: "alarm", reason: this.alarm })
+    if (this.alarm !== undefined) session.wire.control({ is: "alarm", reason: this.alarm, tenants: this.alarmTenants })
   }
 
   private open(session: ServedSession, request: Attach, { declaration, tenant }: NonNullable<Attach["open"]>): void {
