@@ -60,6 +60,16 @@ export const batchesOf = (name: string, bytes: Buffer, range: Range): BatchTail 
   return tail
 }
 
+const wholeBatchesBytesOf = (bytes: Buffer): number => {
+  let end = 0
+  while (end + batchHeaderSizeBytes <= bytes.length) {
+    const sizeBytes = batchSizeBytes(bytes, end)
+    if (sizeBytes < batchHeaderSizeBytes || end + sizeBytes > bytes.length) break
+    end += sizeBytes
+  }
+  return end
+}
+
 const runName = (id: ShardId, run: Run): string => `${objectKey(id, run.object)}@${run.start}`
 
 /** A response is in memory as the pieces that the socket gave, and once more joined. */
@@ -175,6 +185,27 @@ export class BlockReader {
     const loading = load.finally(() => this.loading.delete(name))
     this.loading.set(name, loading)
     return loading
+  }
+
+  /** Whether a block that is too large for pages can be read without a further request. */
+  has(id: ShardId, object: string, { start }: Range): boolean {
+    const name = `${objectKey(id, object)}@${start}`
+    return this.blocks.has(name) || this.loading.has(name) || this.disk?.has(name) === true
+  }
+
+  /** The batches of a block from the position `start` on that fit into `bytesMax`, and at least one. They are not kept. */
+  async part(id: ShardId, object: string, block: Range, start: number, bytesMax: number): Promise<BatchTail> {
+    const key = objectKey(id, object)
+    const get = async (sizeBytes: number) => {
+      const range = { start, end: Math.min(block.end, start + sizeBytes) }
+      return (await this.inTurn(range.end - start, () => this.calls.run(this.calls.store.get(key, range)))).bytes
+    }
+    let bytes = await get(bytesMax)
+    if (bytes.length >= batchHeaderSizeBytes && batchSizeBytes(bytes, 0) > bytes.length)
+      bytes = await get(batchSizeBytes(bytes, 0))
+    // Without a whole batch, the check of all bytes reports the damage.
+    const sizeBytes = wholeBatchesBytesOf(bytes) || Math.max(bytes.length, 1)
+    return batchesOf(`${key}@${start}`, bytes.subarray(0, sizeBytes), { ...block, start, end: start + sizeBytes })
   }
 
   /** A run out of the pages that hold it. */

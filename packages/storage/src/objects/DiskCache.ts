@@ -46,6 +46,10 @@ export class DiskCache {
     }
   }
 
+  has(block: string): boolean {
+    return this.files.has(nameOf(block))
+  }
+
   private pathOf(name: string): string {
     return join(this.options().directory, name)
   }
