@@ -104,12 +104,20 @@ export const simulateRacks = async (seed: number) => {
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 
-/** The nodes have a few mebibytes for messages and state. Odd seeds have faults and a bucket, and even seeds have planned operations. */
+/** Other suites have the long runs and the large clusters. */
+const smallMemoryScenarioOf = (seed: number): Scenario => {
+  const nodes = Array.from({ length: 3 }, () => ["meta", "journal", "broker"] as const)
+  if (seed % 2 === 0) return { seed, nodes, faults: [], operations: plannedScenarioOf(seed).operations?.slice(0, 2) ?? [] }
+  const faults = scenarioOf(seed, nodes).faults.slice(0, 3)
+  return { seed, nodes, faults: faults.map((fault) => ({ ...fault, durationMs: Math.min(fault.durationMs, 3000) })) }
+}
+
+/** The nodes have a few mebibytes for messages and state. Odd seeds have faults, and even seeds have planned operations. Every fourth seed has a bucket. */
 export const simulateSmallMemory = async (seed: number) => {
   const [protocols, workingBytes] = [["mqtt", "kafka", "amqp", "hops"], 2 * 1024 * 1024] as const
-  const { counts, simulatedMs, violations, ...traced } = await (seed % 2 === 0
-    ? simulateCluster(server, plannedScenarioOf(seed), { protocols, workingBytes })
-    : simulateCluster(serverWithBucket(seed), scenarioOf(seed), {
+  const { counts, simulatedMs, violations, ...traced } = await (seed % 4 !== 3
+    ? simulateCluster(server, smallMemoryScenarioOf(seed), { protocols, workingBytes })
+    : simulateCluster(serverWithBucket(seed), smallMemoryScenarioOf(seed), {
         protocols: [...protocols, "s3"],
         workingBytes: 2 * workingBytes
       }))

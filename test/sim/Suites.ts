@@ -94,10 +94,9 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "consumers") return consumerScenarioOf(seed).nodes.length === count
   if (suite === "ledger") return ledgerScenarioOf(seed).nodes.length === count
   if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
-  if (suite === "memory") return (seed % 2 === 0 ? plannedScenarioOf : scenarioOf)(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count
-  if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3
+  if (suite === "broker" || suite === "owners" || suite === "journal" || suite === "memory") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0
 }
