@@ -66,8 +66,8 @@ const chaos: Group = { name: "chaos", folders: ["test/chaos"], testMs: 300_000, 
 
 const fakesTimers = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("vi.useFakeTimers(")
 
-/** The shares of the memory budget are counted for the whole process, so what a killed broker of an earlier file still holds would count too. */
-const setsBudget = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("memory/ProcessMemory")
+/** A few shares of the memory budget belong to the thread, so a broker of an earlier file that is still stopping would reset them. */
+const setsBudget = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("memory/threadShares")
 
 /**
  * Fake timers apply to the whole process, so they would capture the retries and last steps of a broker from an earlier file. The files that

@@ -1,3 +1,4 @@
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Refusal } from "../src/core/Refusal.js"
@@ -11,6 +12,7 @@ const queue = () => {
   const owner = { epoch: 1 }
   const answers: Array<string> = []
   const broker = {
+    budget: noBudget,
     consumers: { Read: Effect.succeed, epochOf: () => owner.epoch },
     run: (read: () => Effect.Effect<{ waitMs: number }>, done: (ends: object) => void) => {
       const call = {

@@ -1,6 +1,7 @@
 /**
  * The limit on the messages that a group of gRPC consumers has not acknowledged.
  */
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -24,7 +25,11 @@ it("a group at the limit gets no new messages until the limit is raised, and the
   const rules = { ...groupRules({ capacities, settings, rights: {} } as never), policyOf, filterOf: () => () => true }
   const cursors = Object.assign(Effect.runSync(Cursors.open(new ManualShard())), { save: () => Effect.void })
   const topic = { tenant: "default", name: "orders", topicId: 7, partitions: 1 }
-  const reader = new SharedReader(topic as never, "billing", cursors, { rules, Read: () => Effect.succeed(read) } as never)
+  const reader = new SharedReader(topic as never, "billing", cursors, {
+    budget: noBudget,
+    rules,
+    Read: () => Effect.succeed(read)
+  } as never)
   const call = { holder: "c", filter: "", countMax: 10, leaseMs: 60_000, waitMs: 0 }
   const receive = async () => (await Effect.runPromise(reader.receive(call as never))).map(({ receipt }) => receipt.offset)
   expect([await receive(), await receive()]).toEqual([[0, 1], []])
