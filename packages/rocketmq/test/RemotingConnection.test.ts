@@ -30,7 +30,7 @@ it.each([
     run: () => void begun++
   }
   const remoting = new RemotingConnection(broker as never, { budget, localAddress: "127.0.0.1", localPort: 1 } as never)
-  const client = { clientId: "", group: String, current: () => client }
+  const client = { clientId: "", group: String, permissions: {}, current: () => client }
   Object.assign(remoting, { clients: { find: () => client } })
   const requestOf = (at: number) => frameOf({ code, opaque: at, flag: 0, extFields: { ...extFields, queueOffset: String(at) } })
   remoting.onData(Buffer.concat(Array.from({ length: 1000 }, (_, at) => requestOf(at))))
