@@ -100,3 +100,19 @@ it("does not let even a Kafka superuser delete a connector's own topic", async (
   await client.connect()
   await expect(client.deleteTopics({ topics: ["connector.kept"] })).rejects.toMatchObject({ type: "POLICY_VIOLATION" })
 })
+
+it("names the rule that needs a user or a schema", async () => {
+  await admin.put("users/runner", { password: "a long password" })
+  for (const subject of ["read", "written", "unused"])
+    await admin.call("POST", `schemas/${subject}/versions`, { schema: '"string"' })
+  const actions = [{ to: "mqtt", topic: "typed", schema: "written" }]
+  await admin.put("rules/typed", { sql: `SELECT schema_decode('read', payload) AS x FROM "raw"`, actions, user: "runner" })
+  for (const path of ["users/runner", "schemas/read", "schemas/written", "schemas/written/versions/1"])
+    await needsConsent("the rule typed", "DELETE", path)
+  expect((await admin.ask("DELETE", "schemas/unused")).status).toBe(204)
+  for (const words of [
+    ["user", "delete", "runner"],
+    ["schema", "delete", "read"]
+  ])
+    expect([(await broker.command(...words)).code, (await broker.command(...words, "--yes")).code]).toEqual([1, 0])
+})

@@ -67,7 +67,7 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
 
   const lossesOfLogin: Readonly<Record<string, (user: string) => Promise<unknown>>> = {
     "it is banned": (user) => scene.admin("PUT", `/bans/user/${user}`, {}),
-    "it is deleted": (user) => scene.admin("DELETE", `/users/${user}`)
+    "it is deleted": (user) => scene.admin("DELETE", `/users/${user}?loss=accept`)
   }
 
   const lossesOfRights: typeof lossesOfLogin = {
@@ -183,6 +183,10 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
       (await scene.admin("GET", "/records/moved")).records.map(({ valueBase64 }: Fields) => atob(valueBase64))
     await until(async () => (await values()).length > 0, "a record is due")
     expect(await values()).toEqual(["old/kept"])
+    const metrics = await fetch(`http://127.0.0.1:${scene.adminPort}/metrics`, {
+      headers: { authorization: `Bearer ${scene.adminToken}` }
+    })
+    expect(await metrics.text()).toMatch(/^effectmq_kafka_delayed_blocked [1-9]/m)
   })
 
   const lossesOfSignIn: Readonly<Record<string, (user: string) => Promise<unknown>>> = {
@@ -254,12 +258,24 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     const client = await connectAsync(`mqtt://127.0.0.1:${scene.portOf("mqtt.tcp")}`, { username: "witness", password })
     onTestFinished(() => client.endAsync())
     for (const payload of ['{"n":1}', "no JSON"]) await client.publishAsync("counted", payload, { qos: 1 })
-    await scene.admin("DELETE", "/users/ruler")
+    await scene.admin("DELETE", "/users/ruler?loss=accept")
     await client.publishAsync("counted", '{"n":2}', { qos: 1 })
     const { records } = await scene.admin("GET", "/records/rule.counter.dead")
     expect(records.map(({ valueBase64 }: Fields) => atob(valueBase64)).sort()).toEqual(["no JSON", '{"n":2}'])
     const viewer = await scene.addUser("onlooker", "viewer")
     expect((await scene.call(viewer, "GET", "/records/rule.counter.dead")).status).toBe(403)
+    const addRule = (effect: string, filter: string, position: number) =>
+      scene.admin("POST", "/acl/rules", { effect, action: "subscribe", filter, who: { user: "onlooker" }, position })
+    const statuses: Array<number> = []
+    for (const [effect, filter] of [
+      ["allow", "#"],
+      ["deny", "counted"],
+      ["allow", "rule.counter.dead"]
+    ]) {
+      await addRule(effect, filter, 0)
+      statuses.push((await scene.call(viewer, "GET", "/records/rule.counter.dead")).status)
+    }
+    expect(statuses).toEqual([200, 403, 200])
     await scene.admin("PUT", "/topics/rule.taken.dead", {})
     expect((await scene.call(scene.adminToken, "PUT", "/rules/taken", { ...rule, user: undefined })).status).toBe(409)
   })

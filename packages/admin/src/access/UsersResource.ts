@@ -36,6 +36,8 @@ import {
 } from "../http/AdminRequest.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { finds, firstOf } from "../http/NamePages.js"
+import { checkConsent } from "../callers/checkConsent.js"
+import { lossByUserDeletion } from "../topics/jobLoss.js"
 import { handle } from "../http/handle.js"
 
 const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
@@ -168,7 +170,14 @@ const compareUser = handle(coreRoutes, "POST /users/:name/compare", function* (r
 })
 
 const deleteUser = handle(coreRoutes, "DELETE /users/:name", function* (request) {
-  const command = { _tag: "DeleteUser", ...(yield* stamp), tenant: yield* tenant, name: request.params.name } as const
+  const query = yield* request.query()
+  const command = {
+    _tag: "DeleteUser",
+    ...(yield* stamp),
+    tenant: yield* knownTenant(query.tenant),
+    name: request.params.name
+  } as const
+  yield* checkConsent(query, lossByUserDeletion(command.tenant, command.name))
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(command.tenant, "user-delete", command.name)
   return done

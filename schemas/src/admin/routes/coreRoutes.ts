@@ -150,7 +150,7 @@ export const coreRoutes = {
     body: Users.PutUserBody,
     answer: Comparison
   }),
-  "DELETE /users/:name": administrator("Deletes a user", { query }),
+  "DELETE /users/:name": administrator("Deletes a user", { query: Queries.ConsentQuery }),
   "POST /users/import": administrator("Imports users from Mosquitto", {
     query,
     body: Users.ImportUsersBody,

@@ -71,8 +71,11 @@ export const users: Kind = {
         const details = [...differences.filter((field) => field === "password"), ...(visible === undefined ? [] : [visible])]
         return details.length === 0 ? undefined : { details: details.join(", "), run: put(name, body) }
       }),
-      remove: (name) => () =>
-        Effect.andThen(admin("DELETE /users/:name", { params: { name }, query }), restoreRights(scope, name))
+      remove: (name) => (consent) =>
+        Effect.andThen(
+          admin("DELETE /users/:name", { params: { name }, query: { ...query, ...consent } }),
+          restoreRights(scope, name)
+        )
     })
   }
 }
