@@ -104,7 +104,7 @@ it("does not let even a Kafka superuser delete a connector's own topic", async (
 it("names the rule that needs a user or a schema", async () => {
   await admin.put("users/runner", { password: "a long password" })
   for (const subject of ["read", "written", "unused"])
-    await admin.call("POST", `schemas/${subject}/versions`, { schema: '"string"' })
+    await admin.call("POST", `schemas/${subject}/versions`, { type: "AVRO", schema: '"string"' })
   const actions = [{ to: "mqtt", topic: "typed", schema: "written" }]
   await admin.put("rules/typed", { sql: `SELECT schema_decode('read', payload) AS x FROM "raw"`, actions, user: "runner" })
   for (const path of ["users/runner", "schemas/read", "schemas/written", "schemas/written/versions/1"])
