@@ -51,7 +51,6 @@ import { connectionsPossible, withRoom } from "./settings/ConnectionRoom.js"
 import * as Encryption from "./storage/Encryption.js"
 import { afterTurn } from "./lifecycle/afterTurn.js"
 import { checkedReplacements } from "./lifecycle/checkedReplacements.js"
-import { noteReplacedParts } from "./lifecycle/noteReplacedParts.js"
 import { connectionLimits } from "./settings/connectionLimits.js"
 import { diskReserve, watchDiskReserve } from "./storage/diskReserve.js"
 import { flappingDetector } from "./security/flappingDetector.js"
@@ -187,7 +186,7 @@ const roles = (
   const access = afterTurn(
     Layer.provideMerge(
       Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains),
-      checkedReplacements(Layer.tap(replaced, noteReplacedParts), flappingDetector(live))
+      checkedReplacements(replaced, flappingDetector(live))
     )
   ).pipe(Layer.provideMerge(afterTurn(Security.layer(live))))
   // The shard groups of this node, and the shards in them.

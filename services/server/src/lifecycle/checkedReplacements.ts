@@ -1,6 +1,7 @@
 /**
  * Builds the parts that a user supplies in place of the server's own, and reports those that the server cannot use everywhere.
  */
+import { NodeState } from "@effectmq/admin/NodeState"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer, type AuthorizerService } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
@@ -46,7 +47,7 @@ const withOwnTrial = (given: Context.Context<never>, original: AuthorizerService
 export const checkedReplacements = <E, R, R2>(
   replaced: Layer.Layer<never, E, R>,
   flappingDetector: Layer.Layer<FlappingDetector, never, R2>
-): Layer.Layer<never, E, R | R2> =>
+): Layer.Layer<never, E, R | R2 | NodeState> =>
   Layer.flatMap(replaced, (given) =>
     Layer.unwrap(
       Effect.gen(function* () {
@@ -56,6 +57,10 @@ export const checkedReplacements = <E, R, R2>(
         const keys = [...given.mapUnsafe].filter(([key, service]) => service !== own.get(key)).map(([key]) => key)
         for (const key of keys)
           if (key.startsWith("@effectmq/") && !replaceableKeys.includes(key) && !isAddition(key)) yield* warning(key)
+        // The banner and the admin API must not describe built-in parts that are not in force.
+        const names = replaceableKeys.filter((key) => keys.includes(key)).map(nameOf)
+        const state = yield* NodeState
+        if (names.length > 0) state.replacedParts = names
         const guarded = yield* guardedParts(withOwnTrial(given, Context.getOrUndefined(context, Authorizer)))
         const parts = Layer.succeedContext<never>(guarded)
         const needsDetector = keys.includes(Bans.key) && !keys.includes(FlappingDetector.key)

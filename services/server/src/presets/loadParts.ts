@@ -4,8 +4,7 @@
  * The module must use the broker's own copies of Effect and of the libraries, because a second copy has other classes and another registry of
  * metrics. It may lie in a project with other copies, or in a folder without any packages, as in a container.
  */
-import { readFileSync } from "node:fs"
-import { registerHooks } from "node:module"
+import { createRequire, registerHooks } from "node:module"
 import { resolve } from "node:path"
 import { pathToFileURL } from "node:url"
 import { assertParts, type ServerOptions } from "./parts.js"
@@ -14,7 +13,7 @@ import { assertParts, type ServerOptions } from "./parts.js"
 const needsEffect3 = (importerUrl = ""): boolean => {
   const folder = /^file:.*\/node_modules\/(@[^/]+\/)?[^/]+\//.exec(importerUrl)?.[0]
   if (folder === undefined) return false
-  const { dependencies, peerDependencies } = JSON.parse(readFileSync(new URL("package.json", folder), "utf8"))
+  const { dependencies, peerDependencies } = createRequire(folder)("./package.json")
   return /^\D*3[^|]*$/.test({ ...peerDependencies, ...dependencies }.effect ?? "")
 }
 

@@ -2,21 +2,21 @@
  * The test broker for a user's own parts and definitions: the server that `effectmq start` runs, in a temporary directory and on free ports of 127.0.0.1.
  */
 import { randomBytes } from "node:crypto"
-import { mkdtemp, rm } from "node:fs/promises"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import process from "node:process"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import { AdminServer } from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { GivenTime } from "@effectmq/runtime/clock/GivenTime"
 import type { Time } from "@effectmq/runtime/clock/Time"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { adminPortOverHttp } from "@effectmq/schemas/apply/AdminPort"
 import { planFile, runPlan } from "@effectmq/schemas/apply/Plan"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { FileSystem } from "effect/FileSystem"
 import * as Layer from "effect/Layer"
 import { buildAlone } from "../lifecycle/buildAlone.js"
 import { startErrorOf } from "../lifecycle/StartError.js"
@@ -27,10 +27,12 @@ import type { TestBrokerOptions } from "../TestBrokerService.js"
 import { withoutDeploymentKeys } from "./deploymentKeys.js"
 import { readApplyFile } from "./readApplyFile.js"
 
-const temporaryDirectory = Effect.acquireRelease(
-  Effect.promise(() => mkdtemp(join(tmpdir(), "effectmq-test-"))),
-  (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
+const temporaryDirectory = FileSystem.use((files) => files.makeTempDirectoryScoped({ prefix: "effectmq-test-" })).pipe(
+  Effect.provide(NodeFileSystem.layer),
+  Effect.orDie
 )
+
+const answerBytesMax = 64 * 1024 * 1024
 
 const listener = (name: string, port = 0, isEnabled = true) => ({
   [`${name}.host`]: "127.0.0.1",
@@ -62,10 +64,12 @@ export const wholeServer = (options: TestBrokerOptions, defaults: object, time: 
     let adminPort = 0
     const adminUrl = () => `http://127.0.0.1:${adminPort}`
 
-    const admin = adminPortOverHttp(({ body = null, headers, method, path }) =>
-      Effect.promise(async () => {
-        const answer = await fetch(adminUrl() + path, { method, body, headers: { ...headers, authorization: `Bearer ${token}` } })
-        return { status: answer.status, text: await answer.text() }
+    const http = OutgoingHttp.direct({ keepsAlive: false })
+    const admin = adminPortOverHttp(({ body, headers, method, path }) =>
+      Effect.promise(async (signal) => {
+        const request = { url: adminUrl() + path, method, body, headers: { ...headers, authorization: `Bearer ${token}` } }
+        const answer = await http.send({ ...request, signal, isRepeatable: false, answerBytesMax })
+        return { status: answer.status, text: answer.body.toString() }
       })
     )
 

@@ -15,9 +15,9 @@ import * as Layer from "effect/Layer"
 import { Kafka, logLevel } from "kafkajs"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"
-import * as Presets from "../src/Presets.js"
-import { assertParts } from "../src/presets/parts.js"
-import { startTestBroker, type TestBrokerOptions } from "../src/Testing.js"
+import * as Presets from "@effectmq/server/Presets"
+import { assertParts } from "@effectmq/server/presets/parts"
+import { startTestBroker, type TestBrokerOptions } from "@effectmq/server/Testing"
 
 const started = async (parts: Presets.ServerOptions, options: TestBrokerOptions = {}) => {
   const broker = await startTestBroker({ parts, ...options })
