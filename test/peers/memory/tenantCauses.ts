@@ -1,6 +1,7 @@
 /**
  * The ways in which one tenant fills a node that another tenant uses too.
  */
+import { randomBytes } from "node:crypto"
 import { expect } from "vitest"
 import type { Cause } from "./Cause.js"
 
@@ -10,7 +11,15 @@ export const retainingTenant: Cause = async (world) => {
   await world.admin("PUT", `tenants/${tenant}`, {})
   const login = { username: `${tenant}:app` }
   const loud = await world.mqtt(login)
-  const acknowledged = await world.flood((body, number) => loud.publishAsync(`images/${number}`, body, { qos: 1, retain: true }))
+  const body = randomBytes(world.messageBytes)
+  let [sentCount, isRefused] = [0, false]
+  // `world.flood` ends after a fixed time, in which a slow machine does not fill the tenant's share.
+  const retainUntilRefused = async () => {
+    while (!isRefused) {
+      await loud.publishAsync(`images/${sentCount++}`, body, { qos: 1, retain: true }).catch(() => (isRefused = true))
+    }
+  }
+  await Promise.all(Array.from({ length: 20 }, retainUntilRefused))
   loud.end(true)
   await world.isServed()
   const session = { clientId: tenant, clean: false, properties: { sessionExpiryInterval: 10 } }
@@ -18,7 +27,7 @@ export const retainingTenant: Cause = async (world) => {
   const alarms = async () => JSON.stringify((await world.admin("GET", "alarms")).active)
   await world.until(async () => (await alarms()).includes(`tenant ${tenant} holds the most`), "an alarm names the tenant")
   return async () => {
-    const [cleaner, left] = [await world.mqtt(login), [...acknowledged]]
+    const [cleaner, left] = [await world.mqtt(login), [...new Array(sentCount).keys()]]
     const remove = (number: number) => cleaner.publishAsync(`images/${number}`, "", { qos: 1, retain: true })
     while (left.length > 0) await Promise.all(left.splice(0, 500).map(remove))
     await world.until(async () => !(await alarms()).includes("memory-"), "the alarm ends")
