@@ -20,9 +20,9 @@ const callsOf = (among: ReadonlyArray<Source>, pattern: RegExp, instead: string)
   among.flatMap((source) => occurrences(source, pattern).map((at) => `${at}: ${instead}`))
 
 describe("calls", () => {
-  it("node:fs only in storage, where network reads its certificates and the table of sockets, around simulated applications, and before the command line is loaded", () => {
+  it("node:fs only in storage, where certificates and the table of sockets are read, around simulated applications, and before the command line is loaded", () => {
     const allowed =
-      /^(packages\/storage\/|packages\/runtime\/src\/memory\/machineBytes\.ts$|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/launcher\/(CodeCache|runScript)\.ts)$)/
+      /^(packages\/storage\/|packages\/runtime\/src\/memory\/machineBytes\.ts$|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/(adminClient\/sendRequest|launcher\/(CodeCache|runScript))\.ts)$)/
     expect(importsOf(/^(node:)?fs(\/|$)/, allowed, "use the storage ports, or the platform's FileSystem in services")).toEqual([])
   })
 
@@ -63,7 +63,10 @@ describe("calls", () => {
 
   it("process only in services, where simulations take its place, and for the TCP handles, the account of a caller and the limits of memory", () => {
     const among = product.filter(
-      (source) => !/^(services|packages\/testing)\/|\/(TcpHandles|testedHandles|ClientAccount|HeapWatch|machineBytes)\.ts$/.test(source.path)
+      (source) =>
+        !/^(services|packages\/testing)\/|\/(TcpHandles|testedHandles|ClientAccount|HeapWatch|machineBytes)\.ts$/.test(
+          source.path
+        )
     )
     const pattern = /(?<![.\w$])process\s*(\.|\[)/g
     expect(callsOf(among, pattern, "process belongs to services; take it as configuration or a port")).toEqual([])

@@ -46,7 +46,7 @@ import type { ValidityClock } from "./acl/core/ValidityClock.js"
 import { Successors } from "./acl/Successors.js"
 import { Timetable } from "./acl/Timetable.js"
 import { isLimitedByToken, rolesOf } from "./acl/Roles.js"
-import { asBuiltIn } from "./core/PartGuard.js"
+import { asBuiltIn } from "./guards/PartGuard.js"
 
 export interface AclAuthorizerOptions {
   /** The decision if no rule matches and the tenant has no default of its own. */

@@ -40,6 +40,17 @@ const world = (defaultEffect: "allow" | "deny" = "deny") => {
 }
 
 describe("AclAuthorizer", () => {
+  it.each(["rule.billing.dead", "connector.billing.dead"])("a rule for everything behind a denial does not open %s", (topic) => {
+    const isOpen = (...given: ReadonlyArray<AclRule>) =>
+      judgeSubscribe(new AclRules(given).of({ user: undefined, clientId: "c", address: "" }), topic, false).allowed
+    const [denial, everything] = [rule("deny", "all", "secret/#"), rule("allow", "all", "#")]
+    expect([isOpen(everything), isOpen(denial, everything), isOpen(denial, rule("allow", "subscribe", topic))]).toEqual([
+      true,
+      false,
+      true
+    ])
+  })
+
   it.each<[string, ReadonlyArray<AclRule>, boolean]>([
     ["a denial of a part", [rule("deny", "publish", "meters/+/total")], false],
     ["a denial of other topics", [rule("deny", "publish", "lamps/#")], true],

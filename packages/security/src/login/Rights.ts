@@ -10,7 +10,7 @@
 import type { AuthenticatorService } from "../Authenticator.js"
 import type { AuthorizerService, Subject } from "../Authorizer.js"
 import type { BanQuestion, BansService } from "../Bans.js"
-import { hasFailed } from "../core/PartGuard.js"
+import { hasFailed } from "../guards/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 import type { TenancyService } from "../Tenancy.js"
 

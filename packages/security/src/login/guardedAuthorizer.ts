@@ -5,7 +5,7 @@
 import { RecordingPermissions } from "../acl/RecordingPermissions.js"
 import type { Principal } from "../Authenticator.js"
 import type { AuthorizerService, Permissions } from "../Authorizer.js"
-import { asBuiltIn, guardedBy, isBuiltIn, PartGuard, type ReportFailure, synchronous } from "../core/PartGuard.js"
+import { asBuiltIn, guardedBy, isBuiltIn, PartGuard, type ReportFailure, synchronous } from "../guards/PartGuard.js"
 import { guardedOnChange } from "./guardedOnChange.js"
 
 const no = () => false

@@ -1,7 +1,7 @@
 /**
  * The member `onChange` of a user's own part, guarded against a failure when the broker begins or stops to listen.
  */
-import type { PartGuard } from "../core/PartGuard.js"
+import type { PartGuard } from "../guards/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 
 const ignore = () => {}

@@ -9,7 +9,7 @@ import { checkImmediately, withImmediateCheck } from "../authentication/Immediat
 import { AuthenticationFailed, Authenticator, type AuthenticatorService, type Principal } from "../Authenticator.js"
 import { Authorizer } from "../Authorizer.js"
 import { type BanQuestion, Bans, type BansService } from "../Bans.js"
-import { asBuiltIn, failureReporter, guardedBy, isBuiltIn, PartGuard, type ReportFailure } from "../core/PartGuard.js"
+import { asBuiltIn, failureReporter, guardedBy, isBuiltIn, PartGuard, type ReportFailure } from "../guards/PartGuard.js"
 import { FlappingDetector, type FlappingDetectorService } from "../FlappingDetector.js"
 import { Tenancy, type TenancyService } from "../Tenancy.js"
 import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"

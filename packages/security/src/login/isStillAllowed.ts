@@ -6,15 +6,11 @@
  * unless a rule denies it to the old user in particular.
  */
 import type { Principal } from "../Authenticator.js"
-import type { AuthorizerService, Permissions, Subject } from "../Authorizer.js"
+import type { AuthorizerService, Permissions } from "../Authorizer.js"
+import type { AbsentSubject } from "../providers/AbsentSubject.js"
 
 export interface AbsentUser extends Pick<Principal, "external" | "tenant" | "user"> {
   readonly clientId: string
-}
-
-export interface AbsentSubject extends Subject {
-  /** The question is one that the client's token or login service has never answered, so only an ACL rule can allow it in their place. */
-  readonly isUnjudged?: boolean
 }
 
 export interface NeededRight {

@@ -16,6 +16,7 @@
  * levels in front of that name.
  */
 import { type AclOperation, type AclRule, anonymousUser } from "@effectmq/schemas/metadata/AclRule"
+import { ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import { canonicalName, commonNameIn } from "@effectmq/schemas/metadata/DistinguishedName"
 import { ruleOfDeadLetterTopic } from "@effectmq/schemas/metadata/Rule"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
@@ -238,6 +239,7 @@ const mayHoldDenied = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "s
 /** The text with which an allow rule must begin to name a topic that holds messages of other topics. It is undefined for any other topic. */
 const prefixOfCopies = (topic: string): string | undefined => {
   if (holdsCopies(topic)) return "."
+  if (topic.startsWith(ownTopicPrefix) && topic.endsWith(".dead")) return ownTopicPrefix
   return ruleOfDeadLetterTopic(topic) === undefined ? undefined : "rule."
 }
 

@@ -5,7 +5,7 @@ import { encodeSuback } from "../../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../../codec/Packets.js"
 import { ReasonCode } from "../../../codec/ReasonCode.js"
 import type { QoS } from "@effectmq/messaging/messages/Message"
-import { hasFailed } from "@effectmq/security/core/PartGuard"
+import { hasFailed } from "@effectmq/security/guards/PartGuard"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import {
