@@ -17,6 +17,10 @@ export interface Step {
   readonly details?: string | undefined
   /** A sentence about the stored data that a change deletes. */
   readonly loss?: string | undefined
+  /** A removal that belongs to a change. It needs neither `prune` nor consent. */
+  readonly completesChange?: boolean
+  /** The step comes before, or after, all ordinary changes and removals of its tenant. */
+  readonly turn?: "first" | "last" | undefined
   readonly run: (consent: Consent) => Effect.Effect<unknown, ApplyError>
 }
 
@@ -30,6 +34,8 @@ export interface PlanScope extends TenantScope {
   readonly entry: TenantEntry
   /** The tenant does not exist yet, so none of its objects can be read. */
   readonly isNew: boolean
+  /** Whether the objects that the entry does not have will be removed. */
+  readonly prune: boolean
   /** The variables to which passwords may refer. */
   readonly environment: Readonly<Record<string, string | undefined>>
 }
@@ -43,7 +49,7 @@ export interface Kind {
   readonly plan: (scope: PlanScope) => Effect.Effect<ReadonlyArray<Step>, ApplyError>
 }
 
-export type Work = Pick<Step, "details" | "loss" | "run">
+export type Work = Pick<Step, "details" | "loss" | "turn" | "run">
 
 /** A plan, or the reason why there can be none. */
 type Planned<A> = A | Effect.Effect<A, ApplyError>
@@ -57,6 +63,7 @@ interface Objects<Wanted, Present> {
   readonly change: (name: string, wanted: Wanted, present: Present) => Planned<Work | undefined>
   /** Gives undefined for an object that belongs to a client or to another object, and is therefore not the file's to remove. */
   readonly remove: (name: string, present: Present) => Step["run"] | undefined
+  readonly turnOfRemoval?: (present: Present) => Step["turn"]
 }
 
 /** Comparing a password takes the broker as long as a login. */
@@ -85,7 +92,7 @@ export const planObjects = Effect.fnUntraced(function* <Wanted, Present>(scope: 
   const steps = (yield* Effect.forEach(wantedByName, stepsOf, { concurrency: comparedAtOnceMax })).flat()
   for (const [name, present] of presentByName) {
     const run = wantedByName.has(name) ? undefined : objects.remove(name, present)
-    if (run !== undefined) steps.push({ action: "remove", tenant, kind, name, run })
+    if (run !== undefined) steps.push({ action: "remove", tenant, kind, name, turn: objects.turnOfRemoval?.(present), run })
   }
   return steps
 })

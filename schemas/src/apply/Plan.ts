@@ -29,11 +29,15 @@ export interface Plan {
 
 const isRemoval = ({ action }: Step): boolean => action === "remove"
 
+const isPruning = (step: Step): boolean => isRemoval(step) && step.completesChange !== true
+
+const withTurn = (steps: ReadonlyArray<Step>, turn: Step["turn"]) => steps.filter((step) => step.turn === turn)
+
 /** The steps of each kind of object. A broker without AMQP, a registry or rules has no routes for them, and nothing to remove. */
-const planKinds = (scope: PlanScope, prune: boolean) =>
+const planKinds = (scope: PlanScope) =>
   Effect.forEach(kindsInOrder, ({ plan, section }) => {
     if (scope.entry[section] !== undefined) return plan(scope)
-    return prune ? Effect.map(unlessMissing(plan(scope)), (steps) => steps ?? []) : Effect.succeed([])
+    return scope.prune ? Effect.map(unlessMissing(plan(scope)), (steps) => steps ?? []) : Effect.succeed([])
   })
 
 export const planFile = Effect.fnUntraced(function* (admin: AdminPort, file: ClusterFile, options: PlanOptions = {}) {
@@ -42,18 +46,21 @@ export const planFile = Effect.fnUntraced(function* (admin: AdminPort, file: Clu
   const [changes, removals, kept]: Array<Array<ReadonlyArray<Step>>> = [[], [], []]
   for (const [tenant, entry] of Object.entries(file.tenants)) {
     const present = tenantsByName.get(tenant)
-    const scope = { admin, query: { tenant }, entry, environment, isNew: present === undefined }
-    const ofKinds = yield* Effect.andThen(checkName(tenant), planKinds(scope, prune)).pipe(about(`tenant ${tenant}`))
+    const scope = { admin, query: { tenant }, entry, environment, prune, isNew: present === undefined }
+    const ofKinds = yield* Effect.andThen(checkName(tenant), planKinds(scope)).pipe(about(`tenant ${tenant}`))
     const ofTenant = planTenantSettings(scope, entry, present)
-    changes.push([ofTenant, ...ofKinds].flat().filter((step) => !isRemoval(step)))
-    if (prune) removals.push([...ofKinds.toReversed(), ofTenant].flat().filter(isRemoval))
-    else kept.push(ofKinds.flat().filter(isRemoval))
+    const writes = [ofTenant, ...ofKinds].flat().filter((step) => !isRemoval(step))
+    const deletions = [...ofKinds.toReversed(), ofTenant].flat().filter((step) => isRemoval(step) && (prune || !isPruning(step)))
+    changes.push(withTurn([...writes, ...deletions], "first"), withTurn(writes, undefined))
+    removals.push(withTurn(deletions, undefined), withTurn([...deletions, ...writes], "last"))
+    if (!prune) kept.push(ofKinds.flat().filter(isPruning))
   }
   for (const tenant of pruneTenants ? tenantsByName.keys() : []) {
     if (tenant === defaultTenant || Object.hasOwn(file.tenants, tenant)) continue
-    const scope = { admin, query: { tenant }, entry: {}, environment, isNew: false }
-    const ofKinds = yield* planKinds(scope, true).pipe(about(`tenant ${tenant}`))
-    removals.push(ofKinds.toReversed().flat(), [tenantRemoval(admin, tenant)])
+    // The tenant must not be open to everybody once its rules are gone, because its removal can still fail.
+    const scope = { admin, query: { tenant }, entry: { aclDefault: "deny" as const }, environment, prune: true, isNew: false }
+    const steps = (yield* planKinds(scope).pipe(about(`tenant ${tenant}`))).toReversed().flat()
+    removals.push(withTurn(steps, "first"), withTurn(steps, undefined), withTurn(steps, "last"), [tenantRemoval(admin, tenant)])
   }
   const plan: Plan = { steps: [...changes, ...removals].flat(), kept: kept.flat() }
   return plan
@@ -78,7 +85,7 @@ export const stepText = ({ action, details, kind, name, tenant }: Step): string 
   `${tenant}: ${action} ${kind} ${name}${details === undefined ? "" : ` (${details})`}`
 
 const lossOf = (steps: ReadonlyArray<Step>): string | undefined => {
-  const countsByKind = [...Map.groupBy(steps.filter(isRemoval), ({ kind }) => kind)].map(
+  const countsByKind = [...Map.groupBy(steps.filter(isPruning), ({ kind }) => kind)].map(
     ([kind, all]) => `${kind}: ${all.length}`
   )
   const ofRemovals = countsByKind.length === 0 ? [] : [`This removes objects with all their data (${countsByKind.join(", ")}).`]

@@ -1,10 +1,12 @@
 /**
  * `apply` and `export` against the admin API of a whole server.
  */
+import { pbkdf2Sync } from "node:crypto"
 import { AdminServer } from "@effectmq/admin/AdminServer"
-import { adminPortOverHttp } from "@effectmq/schemas/apply/AdminPort"
+import { adminPortOverHttp, unlessMissing } from "@effectmq/schemas/apply/AdminPort"
+import { decodeClusterFile } from "@effectmq/schemas/apply/ClusterFile"
 import { exportFile } from "@effectmq/schemas/apply/exportFile"
-import { applyDocument, stepText } from "@effectmq/schemas/apply/Plan"
+import { applyDocument, planFile, stepText } from "@effectmq/schemas/apply/Plan"
 import { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -15,14 +17,20 @@ const runtime = ManagedRuntime.make(wholeServer())
 afterAll(() => runtime.dispose())
 
 const changes: Array<string> = []
-const admin = adminPortOverHttp(({ path, ...request }) =>
-  Effect.promise(async () => {
-    if (request.method !== "GET" && !/\/(compare|find|check)\?/.test(path)) changes.push(`${request.method} ${path}`)
-    const { port } = await runtime.runPromise(AdminServer)
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, { ...request, body: request.body ?? null })
-    return { status: response.status, text: await response.text() }
-  })
-)
+const adminWith = (login: Readonly<Record<string, string>>) =>
+  adminPortOverHttp(({ path, ...request }) =>
+    Effect.promise(async () => {
+      if (request.method !== "GET" && !/\/(compare|find|check)\?/.test(path)) changes.push(`${request.method} ${path}`)
+      const { port } = await runtime.runPromise(AdminServer)
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, {
+        ...request,
+        headers: { ...request.headers, ...login },
+        body: request.body ?? null
+      })
+      return { status: response.status, text: await response.text() }
+    })
+  )
+const admin = adminWith({})
 
 const run = Effect.runPromise
 type Options = Parameters<typeof applyDocument>[2]
@@ -162,6 +170,61 @@ it("keeps ACL rules in the order of the file, and adds no copies", async () => {
   }
 })
 
+const forRole = (role: string, effect: string, filter: string) => ({ effect, action: "all", filter, who: { role } })
+const heldBy = (name: string) => ({ roles: { team: { grants: [{ kind: "user", name }] } } })
+const allowAll = { effect: "allow", action: "all", filter: "#" }
+
+it.each([
+  [
+    "swapped",
+    { ...heldBy("ann"), acl: [forRole("team", "allow", "a")], aclDefault: "deny" },
+    { ...heldBy("bob"), acl: [forRole("team", "allow", "b")], aclDefault: "deny" },
+    ["ann b", "bob a"]
+  ],
+  [
+    "restricted",
+    { aclDefault: "deny" },
+    { ...heldBy("ann"), acl: [forRole("team", "deny", "a")], aclDefault: "allow" },
+    ["ann a"]
+  ],
+  [
+    "closed",
+    { ...heldBy("ann"), acl: [forRole("team", "deny", "a"), allowAll], aclDefault: "deny" },
+    { aclDefault: "deny" },
+    ["ann a"]
+  ]
+])(
+  "gives nobody a right that both files withhold, while the roles of the tenant %s change",
+  async (tenant, before, after, withheld) => {
+    await apply({ [tenant]: before })
+    const file = await run(decodeClusterFile({ tenants: { [tenant]: after } }))
+    for (const step of (await run(planFile(admin, file, { prune: true }))).steps) {
+      await run(step.action === "remove" ? unlessMissing(step.run({})) : step.run({}))
+      for (const [user, target] of withheld.map((words) => words.split(" "))) {
+        const { allowed } = await run(admin("POST /acl/try", { query: { tenant }, body: { action: "publish", user, target } }))
+        expect(allowed, `${user} ${target} after ${stepText(step)}`).toBe(false)
+      }
+    }
+    await withoutChanges(() => apply({ [tenant]: after }, { prune: true }))
+  }
+)
+
+it("does not let a tenant's administrator try a password that also opens another tenant", async () => {
+  const query = { tenant: "guessing" }
+  await apply({ guessing: { users: { owner: { password: "own-password", role: "administrator" } } }, sharing: null })
+  const salt = Buffer.alloc(12, 1)
+  const key = pbkdf2Sync("shared", salt, 101, 64, "sha512")
+  const body = { mosquitto: `root:$7$101$${salt.toString("base64")}$${key.toString("base64")}` }
+  for (const tenant of ["guessing", "sharing"]) await run(admin("POST /users/import", { query: { tenant }, body }))
+  const { token } = await run(admin("POST /sign-in", { body: { user: "guessing:owner", password: "own-password" } }))
+  const asOwner = adminWith({ authorization: `Bearer ${token}` })
+  const differences = async (caller: typeof admin, name: string, password: string) =>
+    (await run(caller("POST /users/:name/compare", { params: { name }, query, body: { password } }))).differences
+  expect(await differences(admin, "root", "shared")).toEqual([])
+  expect(await differences(asOwner, "root", "shared")).toEqual(["password"])
+  expect(await differences(asOwner, "owner", "own-password")).toEqual([])
+})
+
 it("removes a user together with its ACL rules, unless the file still has them", async () => {
   const ruleOf = (user: string) => ({ effect: "allow", action: "all", filter: "#", who: { user } })
   await apply({ pruned: { users: { ann: null, bob: null }, acl: [ruleOf("ann"), ruleOf("bob")] } })
@@ -184,7 +247,12 @@ it("removes objects only if asked, and only with consent", async () => {
 
   await apply({ leaving: null }, { prune: true, ...consenting })
   expect(await exported("leaving")).toEqual({ defaultQueueType: "quorum" })
-  await apply({ staying: null }, { pruneTenants: true, ...consenting })
+  await withoutChanges(() =>
+    expect(run(applyDocument(admin, null, { pruneTenants: true, ...consenting }))).rejects.toThrow("tenants")
+  )
+  const steps = await apply({ staying: null }, { pruneTenants: true, ...consenting })
+  expect(steps).toContain("leaving: create ACL default deny")
+  expect(steps.filter((step) => step.includes("remove ACL default"))).toEqual([])
   expect((await run(admin("GET /tenants", {}))).map(({ name }) => name)).toEqual(["default", "staying"])
   expect((await exported("staying")).topics).toHaveProperty("kept")
 })

@@ -34,6 +34,7 @@ import {
   readThenWrite,
   tenant
 } from "../http/AdminRequest.js"
+import { AdminCaller } from "../AdminCaller.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { finds, firstOf } from "../http/NamePages.js"
 import { checkConsent } from "../callers/checkConsent.js"
@@ -158,13 +159,30 @@ const putUser = handle(coreRoutes, "PUT /users/:name", function* (request) {
   return (isNew ? created : ok)(yield* show(tenantId, name))
 })
 
+/** An account that was imported from RabbitMQ has the same password in several tenants. */
+const sharesPassword = (image: Image, { name, passwordHash, tenant: own }: User): boolean =>
+  [...image.tenantsById.keys()].some((other) => other !== own && userOf(image, other, name)?.passwordHash === passwordHash)
+
+/**
+ * The answer confirms a guess. The caller could replace this password anyway, so wrong guesses are only recorded. A tenant's administrator
+ * must not try one that also opens another tenant, so such a password always counts as different.
+ */
+const confirmsPassword = Effect.fnUntraced(function* (tenantId: string, name: string, password: string) {
+  const image = (yield* Metadata).image()
+  const user = userOf(image, tenantId, name)
+  if (user?.passwordHash === undefined) return false
+  if ((yield* AdminCaller).tenant !== undefined && sharesPassword(image, user)) return false
+  if (yield* hasPassword(user, password)) return true
+  yield* audited(tenantId, "user-compare", name, "the password differs")
+  return false
+})
+
 const compareUser = handle(coreRoutes, "POST /users/:name/compare", function* (request) {
   const tenantId = yield* tenant
   const { password, ...fields } = yield* request.body()
-  const { hasScram, name, role, superuser } = yield* show(tenantId, request.params.name)
-  const user = userOf((yield* Metadata).image(), tenantId, name)
+  const { hasPassword: hasHash, hasScram, name, role, superuser } = yield* show(tenantId, request.params.name)
   const keepsPassword =
-    password === undefined || (password === null ? user?.passwordHash === undefined : yield* hasPassword(user, password))
+    password === undefined || (password === null ? !hasHash && !hasScram : yield* confirmsPassword(tenantId, name, password))
   const present = { scram: hasScram, superuser, role }
   return ok({ differences: [...(keepsPassword ? [] : ["password"]), ...differingFields(present, { ...present, ...fields })] })
 })

@@ -1,15 +1,18 @@
 /**
  * ACL rules and the ACL default. A rule of the file stands for the stored rule with its id or, if it has no id, for one with its content.
+ *
+ * No step decides a request differently from both the earlier rules and the file. The rules are written from the first to the last (see
+ * aclPositions.ts), then the default is set, and then rules are removed from the last to the first.
  */
 import * as Effect from "effect/Effect"
 import { aclRuleContent, aclRuleText, generatedAclRuleId, isGeneratedAclRuleId } from "../../admin/aclRuleContent.js"
 import { aclTarget } from "../../admin/aclTarget.js"
-import type { AclView } from "../../admin/Acl.js"
+import type { AclView, PutAclBody } from "../../admin/Acl.js"
 import type { AclRule } from "../../metadata/AclRule.js"
 import { ApplyError } from "../AdminPort.js"
 import type { AclEntry } from "../ClusterFile.js"
 import { checkName, differenceText, type Kind, type Step } from "../Kind.js"
-import { aclPositions } from "./aclPositions.js"
+import { aclPositions, precedes, withUnlisted } from "./aclPositions.js"
 
 const wordsOf = (rule: AclEntry): string => {
   const who = Object.entries(rule.who).flatMap(([field, value]) => (value === undefined ? [] : [`${field} ${value}`]))
@@ -43,6 +46,25 @@ const matched = Effect.fnUntraced(function* (entries: ReadonlyArray<AclEntry>, s
   })
 })
 
+/** Marks the copy that keeps the earlier form of an edited rule in force until the removals. It sorts directly after the rule's own id. */
+const earlierFormSuffix = " (earlier form)"
+
+const matchText = (rule: AclEntry): string => aclRuleText({ ...rule, effect: "allow" })
+
+/** The copies for the edited rules that apply to other requests than before, by the id of the edited rule. */
+const earlierFormsOf = (listed: Effect.Success<ReturnType<typeof matched>>, stored: ReadonlyArray<AclRule>) => {
+  const takenIds = new Set([...listed, ...stored].map(({ id }) => id))
+  const copiesById = new Map<string, AclRule>()
+  for (const { id, present, wanted } of listed) {
+    if (present === undefined || matchText(present) === matchText(wanted)) continue
+    let copyId = id
+    while (takenIds.has(copyId)) copyId += earlierFormSuffix
+    takenIds.add(copyId)
+    copiesById.set(id, { ...present, id: copyId })
+  }
+  return copiesById
+}
+
 export const acl: Kind = {
   section: "acl",
   export: ({ admin, query }) =>
@@ -51,29 +73,34 @@ export const acl: Kind = {
     })),
   plan: Effect.fnUntraced(function* ({ admin, entry, isNew, query }) {
     const stored = isNew ? [] : (yield* admin("GET /acl", { query })).rules
-    const rules = yield* matched(entry.acl ?? [], stored)
-    const positions = aclPositions(rules, stored.at(-1)?.position ?? 0)
+    const listed = yield* matched(entry.acl ?? [], stored)
+    const copiesById = earlierFormsOf(listed, stored)
+    const earlier = [...stored, ...copiesById.values()].sort((a, b) => (precedes(a, b) ? -1 : 1))
+    const rules = withUnlisted<(typeof listed)[number]>(
+      listed,
+      earlier.map((rule) => ({ id: rule.id, position: rule.position, wanted: rule, present: rule }))
+    )
+    const positions = aclPositions(rules)
     const subject = { tenant: query.tenant, kind: "ACL rule" }
-    const [shifts, denials, others]: Array<Array<Step>> = [[], [], []]
-    for (const [at, { id, present, wanted }] of rules.entries()) {
+    const put = (id: string, body: PutAclBody) => admin("PUT /acl/rules/:id", { params: { id }, query, body })
+    const writes = rules.flatMap(({ id, present, wanted }, at): ReadonlyArray<Step> => {
       const body = { ...aclRuleContent(wanted), position: positions[at] }
-      const run = () => admin("PUT /acl/rules/:id", { params: { id }, query, body })
       const details = present && differenceText({ ...aclRuleContent(present), position: present.position }, body)
-      if (present !== undefined && details === undefined) continue
-      const step: Step = { ...subject, action: present ? "change" : "create", name: wordsOf(wanted), details, run }
-      const group = present && body.position > present.position ? shifts : wanted.effect === "deny" ? denials : others
-      group.push(step)
-    }
-    const kept = new Set(rules.map(({ id }) => id))
-    const removals = (effect: AclRule["effect"]) =>
-      stored
-        .filter((rule) => rule.effect === effect && !kept.has(rule.id))
-        .map((rule): Step => {
-          const run = () => admin("DELETE /acl/rules/:id", { params: { id: rule.id }, query })
-          return { ...subject, action: "remove", name: wordsOf(rule), run }
-        })
-    // Rules make room from the last one on, so that none overtakes another. A denial comes before, and goes after, the allowances.
-    return [...shifts.reverse(), ...denials, ...others, ...removals("allow"), ...removals("deny")]
+      if (present !== undefined && details === undefined) return []
+      const copy = copiesById.get(id)
+      const run = () =>
+        Effect.andThen(copy ? put(copy.id, { ...aclRuleContent(copy), position: copy.position }) : Effect.void, put(id, body))
+      return [{ ...subject, action: present ? "change" : "create", name: wordsOf(wanted), details, run }]
+    })
+    const listedIds = new Set(listed.map(({ id }) => id))
+    const removals = earlier
+      .filter(({ id }) => !listedIds.has(id))
+      .map((rule): Step => {
+        const run = () => admin("DELETE /acl/rules/:id", { params: { id: rule.id }, query })
+        const ofEdit = rule.id.endsWith(earlierFormSuffix) && { completesChange: true, details: "earlier form of an edited rule" }
+        return { ...subject, action: "remove", name: wordsOf(rule), ...ofEdit, run }
+      })
+    return [...writes, ...removals.reverse()]
   })
 }
 

@@ -1,6 +1,9 @@
 /**
- * Gives ACL rules positions in the order of the file. As many rules as possible stay where they are, so they also keep their order
- * relative to the rules that the file does not have.
+ * Gives ACL rules positions in the order of the file.
+ *
+ * Rules only move towards the front, and the caller writes them from the first to the last. The first rule that applies to a request is
+ * then either written already, like all rules that precede it in the file, or still behind all rules that preceded it before. So at each
+ * step the request is decided as by the file or as before.
  */
 
 /** Rules are evaluated by position, and then by id. */
@@ -9,48 +12,44 @@ interface Place {
   readonly id: string
 }
 
-const precedes = (a: Place, b: Place): boolean => a.position < b.position || (a.position === b.position && a.id < b.id)
+export const precedes = (a: Place, b: Place): boolean => a.position < b.position || (a.position === b.position && a.id < b.id)
 
 /** The same room between rules as the broker leaves. */
 const positionStep = 10
 
-/** The indexes of a longest subsequence that is in order already, found by patience sorting. */
-const indexesInOrder = (places: ReadonlyArray<Place | undefined>): ReadonlySet<number> => {
-  type Link = { readonly at: number; readonly place: Place; readonly previous: Link | undefined }
-  const ends: Array<Link> = []
-  for (const [at, place] of places.entries()) {
-    if (place === undefined) continue
-    const length = ends.findLastIndex((end) => precedes(end.place, place)) + 1
-    ends[length] = { at, place, previous: ends[length - 1] }
+/** Merges the stored rules that the file does not have into its rules. Each follows all rules that it has followed so far. */
+export const withUnlisted = <A extends { readonly id: string }>(
+  listed: ReadonlyArray<A>,
+  stored: ReadonlyArray<A>
+): ReadonlyArray<A> => {
+  const indexesById = new Map(listed.map(({ id }, at) => [id, at]))
+  const merged: Array<A> = []
+  let mergedCount = 0
+  for (const rule of stored) {
+    const at = indexesById.get(rule.id)
+    if (at === undefined) merged.push(rule)
+    else while (mergedCount <= at) merged.push(listed[mergedCount++])
   }
-  const indexes = new Set<number>()
-  for (let link = ends.at(-1); link !== undefined; link = link.previous) indexes.add(link.at)
-  return indexes
+  return merged.concat(listed.slice(mergedCount))
 }
 
-/** `position` is absent for a new rule. New rules at the end of the file follow `lastPosition`, the highest of the tenant. */
+/** `rules` has all rules of the tenant in their new order. `position` is absent for a new rule. */
 export const aclPositions = (
-  rules: ReadonlyArray<{ readonly id: string; readonly position: number | undefined }>,
-  lastPosition: number
+  rules: ReadonlyArray<{ readonly id: string; readonly position: number | undefined }>
 ): ReadonlyArray<number> => {
-  const places = rules.map(({ id, position }) => (position === undefined ? undefined : { id, position }))
-  const staying = indexesInOrder(places)
-  const positions: Array<number> = []
-  /** Places the rules up to the index `end` before the position `limit`. Without room, they pass it. */
-  const fill = (end: number, limit: number | undefined) => {
-    const count = end - positions.length
-    const previous = positions.at(-1)
-    const from =
-      limit === undefined ? Math.max(previous ?? lastPosition, lastPosition) : (previous ?? limit - (count + 1) * positionStep)
-    const step = limit === undefined ? positionStep : Math.max(1, Math.floor((limit - from) / (count + 1)))
-    for (let nth = 1; nth <= count; nth++) positions.push(from + nth * step)
+  const lastStored = rules.findLastIndex(({ position }) => position !== undefined)
+  const lastPosition = rules[lastStored]?.position ?? 0
+  const positions = rules.map(({ position }, at) => position ?? lastPosition + (at - lastStored) * positionStep)
+  let settled = lastStored
+  while (settled > 0) {
+    const next = { id: rules[settled].id, position: positions[settled] }
+    let staying = settled - 1
+    while (staying >= 0 && !precedes({ id: rules[staying].id, position: rules[staying].position ?? Infinity }, next)) staying--
+    const count = settled - staying - 1
+    const step = staying < 0 ? positionStep : Math.max(1, Math.floor((next.position - positions[staying]) / (count + 1)))
+    for (let nth = 1; nth <= count; nth++) positions[settled - nth] = next.position - nth * step
+    // Without enough room, the rules have passed the one that was to stay, so it is checked again.
+    settled -= Math.max(1, count)
   }
-  for (const [at, place] of places.entries()) {
-    if (place === undefined || !staying.has(at)) continue
-    fill(at, place.position)
-    const isInOrder = at === 0 || precedes({ id: rules[at - 1].id, position: positions[at - 1] }, place)
-    positions.push(isInOrder ? place.position : positions[at - 1] + 1)
-  }
-  fill(rules.length, undefined)
   return positions
 }

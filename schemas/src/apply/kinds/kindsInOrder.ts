@@ -1,6 +1,6 @@
 /**
  * The kinds of objects in a tenant. Each needs only earlier ones, so objects are created in this order and removed in the opposite one.
- * The ACL precedes the users, so that a new user never has more rights than the file gives it.
+ * The ACL and the grants precede the users, so that a user exists only while its denials do.
  */
 import type { Kind } from "../Kind.js"
 import { acl, aclDefault } from "./acl.js"
@@ -15,8 +15,8 @@ export const kindsInOrder: ReadonlyArray<Kind> = [
   roles,
   acl,
   aclDefault,
-  users,
   grants,
+  users,
   topics,
   exchanges,
   queues,

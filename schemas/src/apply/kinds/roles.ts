@@ -1,9 +1,13 @@
 /**
- * Access roles and their grants. They are two kinds, because ACL rules need the roles, and grants need the users.
+ * Access roles and their grants. They are two kinds, because ACL rules need the roles, and grants are ordered around the ACL's changes.
  */
 import * as Effect from "effect/Effect"
+import { aclRuleText } from "../../admin/aclRuleContent.js"
+import { differingFields } from "../../admin/Comparison.js"
+import type { RoleSummary } from "../../admin/Roles.js"
 import type { Role } from "../../metadata/Role.js"
-import { ifDifferent, type Kind, named, planObjects, type TenantScope } from "../Kind.js"
+import type { AclEntry } from "../ClusterFile.js"
+import { ifDifferent, type Kind, named, type PlanScope, planObjects, type Step, type TenantScope } from "../Kind.js"
 
 /** The list has only the first grants of each role. */
 const rolesWithGrants = ({ admin, query }: TenantScope) =>
@@ -33,7 +37,7 @@ export const roles: Kind = {
       kind: "role",
       wanted: Object.entries(entry.roles ?? {}),
       stored,
-      create: (name, wanted) => ({ run: put(name, wanted) }),
+      create: (name, wanted) => ({ turn: "first", run: put(name, wanted) }),
       change: (name, wanted, present) => ifDifferent(bodyOf(present), bodyOf(wanted), put(name, wanted)),
       remove: (name) => () => admin("DELETE /roles/:name", { params: { name }, query })
     })
@@ -48,24 +52,60 @@ const grantsOf = (role: string, grants: ReadonlyArray<Grant> = []) =>
     return [`${JSON.stringify(role)} to ${kind} ${name}`, { params, body: { validity } }] as const
   })
 
+/**
+ * A grant that gives access must not meet the role's other set of rights, so a holder is revoked before the role gains a right, and a new
+ * one is granted after it has lost one. A grant that brings denials comes before the other changes, and goes after them.
+ */
+const grantTurns = Effect.fnUntraced(function* (
+  { admin, entry, isNew, prune, query }: PlanScope,
+  stored: ReadonlyArray<RoleSummary>
+) {
+  const before = isNew ? [] : (yield* admin("GET /acl", { query })).rules
+  const after = entry.acl ?? []
+  const editedIds = new Set(after.map(({ id }) => id))
+  const rolesWithOwnRights = (rules: ReadonlyArray<AclEntry>, others: ReadonlyArray<AclEntry>) => {
+    const texts = new Set(others.map(aclRuleText))
+    return new Set(rules.filter((rule) => rule.effect === "allow" && !texts.has(aclRuleText(rule))).map(({ who }) => who.role))
+  }
+  const losing = rolesWithOwnRights(
+    before.filter(({ id }) => prune || editedIds.has(id)),
+    after
+  )
+  const gaining = rolesWithOwnRights(after, before)
+  const edited = new Set<string>()
+  for (const role of stored) {
+    const wanted = entry.roles?.[role.name]
+    if (wanted !== undefined && differingFields(bodyOf(role), bodyOf(wanted)).length > 0) edited.add(role.name)
+  }
+  const denying = new Set([...before, ...after].filter(({ effect }) => effect === "deny").map(({ who }) => who.role))
+  return {
+    ofGrant: (role: string): Step["turn"] =>
+      losing.has(role) ? "last" : denying.has(role) && !edited.has(role) ? "first" : undefined,
+    ofRevocation: (role: string): Step["turn"] =>
+      gaining.has(role) || edited.has(role) ? "first" : denying.has(role) ? "last" : undefined
+  }
+})
+
 export const grants: Kind = {
   section: "roles",
   // The roles include their grants.
   export: () => Effect.succeed({}),
-  plan: (scope) => {
-    const { admin, entry, query } = scope
+  plan: Effect.fnUntraced(function* (scope) {
+    const { admin, entry, isNew, query } = scope
     const route = "PUT /roles/:name/grants/:kind/:grantee"
-    const stored = Effect.map(rolesWithGrants(scope), (all) => all.flatMap((role) => grantsOf(role.name, role.grants)))
-    return planObjects(scope, {
+    const stored = isNew ? [] : yield* rolesWithGrants(scope)
+    const { ofGrant, ofRevocation } = yield* grantTurns(scope, stored)
+    return yield* planObjects(scope, {
       kind: "grant",
       wanted: Object.entries(entry.roles ?? {}).flatMap(([name, role]) => grantsOf(name, role.grants)),
-      stored,
-      create: (_, wanted) => ({ run: () => admin(route, { ...wanted, query }) }),
+      stored: Effect.succeed(stored.flatMap((role) => grantsOf(role.name, role.grants))),
+      create: (_, wanted) => ({ turn: ofGrant(wanted.params.name), run: () => admin(route, { ...wanted, query }) }),
       change: (_, wanted, present) => ifDifferent(present.body, wanted.body, () => admin(route, { ...wanted, query })),
+      turnOfRemoval: ({ params }) => ofRevocation(params.name),
       remove:
         (_, { params }) =>
         () =>
           admin("DELETE /roles/:name/grants/:kind/:grantee", { params, query })
     })
-  }
+  })
 }

@@ -25,7 +25,7 @@ export const planTenantSettings = (
     return () => admin("PUT /tenants/:name", { params: { name: tenant }, body: { ...limits, defaultQueueType } })
   }
   const run = put(entry.quotas, entry.defaultQueueType)
-  if (present === undefined) return [{ ...subject, action: "create", run }]
+  if (present === undefined) return [{ ...subject, action: "create", turn: "first", run }]
   const { defaultQueueType = "classic", quotas } = tenantSettingsOf(present)
   const details = differenceText(
     { ...quotas, defaultQueueType },

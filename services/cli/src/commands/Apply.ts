@@ -17,7 +17,7 @@ import { json, line } from "../output/Output.js"
 
 const counted = ({ length }: ReadonlyArray<Step>, noun: string): string => `${length} ${noun}${length === 1 ? "" : "s"}`
 
-const withoutWork = ({ run: _, ...step }: Step) => step
+const withoutWork = ({ completesChange: _completes, run: _run, turn: _turn, ...step }: Step) => step
 
 export const apply = Command.make(
   "apply",

@@ -100,7 +100,14 @@ const planJobs = (target: AdminTarget & { readonly tenant: string }, noun: "rule
     const { decodeTenantEntry } = yield* Effect.promise(() => import("@effectmq/schemas/apply/ClusterFile"))
     const kinds = yield* Effect.promise(() => import("@effectmq/schemas/apply/kinds/jobs"))
     const entry = yield* Effect.mapError(decodeTenantEntry({ [`${noun}s`]: definitions }), ({ message }) => usage(message))
-    const scope = { admin: adminPortOf(target), query: { tenant: target.tenant }, entry, isNew: false, environment: {} }
+    const scope = {
+      admin: adminPortOf(target),
+      query: { tenant: target.tenant },
+      entry,
+      prune: false,
+      isNew: false,
+      environment: {}
+    }
     const steps = yield* Effect.mapError(kinds[`${noun}s`].plan(scope), toCliFailure)
     return steps.filter(({ action }) => action !== "remove")
   })
