@@ -50,6 +50,15 @@ it("a device needs its secret, and reaches only its own topics", patiently, asyn
   await expect(lamp.subscribeAsync("commands/#")).rejects.toThrow("Not authorized")
 })
 
+it("a device cannot sign in to the dashboard under the name of an administrator", patiently, async () => {
+  const { parts, secrets } = registry()
+  const broker = await startTestBroker({ parts, apply: { tenants: { default: { users: { lamp: { role: "administrator" } } } } } })
+  onTestFinished(() => broker.stop())
+  const body = JSON.stringify({ user: "lamp", password: secrets.lamp })
+  const headers = { "content-type": "application/json" }
+  expect((await fetch(`${broker.adminUrl}/api/v1/sign-in`, { method: "POST", headers, body })).status).toBe(401)
+})
+
 it("a reading that is not a number is refused and counted", patiently, async () => {
   const { broker, connect } = await running()
   const lamp = await connect("lamp")

@@ -9,7 +9,8 @@ import { Devices, layer as devicesLayer } from "./Devices.ts"
 
 const authenticator = Layer.unwrap(
   Effect.map(Devices, ({ find, onChange }) =>
-    Presets.passwords((name, secret) => find(name)?.secret_hash === hashOf(secret), {
+    // The dashboard asks too, and would give a device the role of a stored user with the same name.
+    Presets.passwords((name, secret, { listener }) => listener !== "admin" && find(name)?.secret_hash === hashOf(secret), {
       revocation: { versionOf: (name) => find(name)?.secret_hash, onChange }
     })
   )
@@ -20,10 +21,14 @@ const authorizer = Layer.effect(
   Effect.map(Devices, ({ find, onChange }) =>
     Authorizer.of({
       // The broker keeps this object while the client is connected, so each check looks the device up again.
-      permissions: ({ principal: { user } }) => ({
-        publish: (topic) => find(user)?.publish.some((granted) => covers(granted, topic)) === true,
-        subscribe: (filter) => find(user)?.subscribe.some((granted) => covers(granted, filter)) === true
-      }),
+      permissions: ({ principal: { tenant, user } }) => {
+        // Another tenant may have a user with the name of a device.
+        const device = () => (tenant === "default" ? find(user) : undefined)
+        return {
+          publish: (topic) => device()?.publish.some((granted) => covers(granted, topic)) === true,
+          subscribe: (filter) => device()?.subscribe.some((granted) => covers(granted, filter)) === true
+        }
+      },
       onChange
     })
   )

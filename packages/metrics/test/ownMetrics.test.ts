@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Metric from "effect/Metric"
+import { userNamesMax } from "../src/core/MeterTable.js"
 import { Meters } from "../src/Meters.js"
 import { MetricsExporter } from "../src/MetricsExporter.js"
 import * as PrometheusMeters from "../src/PrometheusMeters.js"
@@ -54,5 +55,20 @@ it.effect("a mistake in a user's meter omits the series, and does not throw", ()
       expect.stringContaining("has the labels site"),
       expect.stringContaining("needs buckets")
     ])
+  }).pipe(Effect.provide(layer))
+)
+
+it.effect("limits the names of a user's metrics, and the values of a frequency with labels", () =>
+  Effect.gen(function* () {
+    const meters = yield* Meters
+    for (const site of ["a", "b"])
+      for (const colour of ["red", "blue"]) yield* Metric.update(Metric.frequency("colours", { attributes: { site } }), colour)
+    for (let device = 0; device < 2 * userNamesMax; device++) {
+      meters.counter(`meter_${device}`, "").value++
+      yield* Metric.update(Metric.counter(`metric_${device}`), 1)
+    }
+    const { series } = yield* scraped
+    const counts = ["colours", "meter_", "metric_"].map((name) => series.filter((line) => line.startsWith(name)).length)
+    expect(counts).toEqual([2, userNamesMax, userNamesMax - 1])
   }).pipe(Effect.provide(layer))
 )

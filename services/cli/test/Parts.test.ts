@@ -65,10 +65,14 @@ it("the configuration file overrides the module's settings", async () => {
 })
 
 it("a module that cannot be used stops the start, with its cause", async () => {
-  const file = await folderWith({ "throws.ts": '\nthrow new Error("no database")' })
-  const outcomes = await Promise.all([file("throws.ts"), ""].map((path) => run(["start", "--parts", path])))
+  const file = await folderWith({
+    "throws.ts": '\nthrow new Error("no database")',
+    "mixed.mjs": "export const authorizer = {}; export default { settings: {} }"
+  })
+  const outcomes = await Promise.all([file("throws.ts"), "", file("mixed.mjs")].map((path) => run(["start", "--parts", path])))
   expect(outcomes.map(({ code, stderr }) => `${code} ${stderr}`)).toEqual([
     expect.stringMatching(/^2 .*cannot be loaded: no database \(.*throws\.ts:2\)/),
-    expect.stringMatching(/^2 .*is empty/)
+    expect.stringMatching(/^2 .*is empty/),
+    expect.stringMatching(/^2 .*authorizer is exported by name/)
   ])
 })

@@ -65,6 +65,11 @@ describe("settings", () => {
     expect(brokerOf(world).env).toContainEqual(variable)
   })
 
+  it("may be completed by the settings of the parts", () => {
+    const config = { "storage.s3.accessKeyId": "key" }
+    expect(running({ config, env: [{ name: "EFFECTMQ_PARTS", value: "/parts.ts" }] }).conditionOf("Ready")?.status).toBe("True")
+  })
+
   it("may name variables that come from Secrets", () => {
     const config = { "log.level": "${LEVEL}" }
     expect(running({ config }).conditionOf("Refused")?.reason).toBe("InvalidSetting")

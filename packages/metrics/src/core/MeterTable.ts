@@ -76,6 +76,10 @@ export class BucketHistogram implements Histogram {
 
 const omissionsMax = 100
 
+/** A user may build names from clients' data, which the limit on the series of one name would not stop. */
+export const userNamesMax = 1000
+export const tooManyNames = `there are more than ${userNamesMax} metric names`
+
 const isOwn = (name: string): boolean => name.startsWith("effectmq_")
 
 /** As Effect does for its metrics, `orders.seen` becomes `orders_seen`. */
@@ -101,6 +105,7 @@ export class MeterTable implements MetersService {
   readonly cutNames = new Set<string>()
   /** The first reason for which a series of a user's metric has been omitted. */
   readonly omissionsByName = new Map<string, string>()
+  private userNameCount = 0
 
   /**
    * @param onFamily called once per new family, so that an exporter can register it
@@ -225,6 +230,7 @@ export class MeterTable implements MetersService {
       return void this.omit(name, problem)
     }
     if (known !== undefined) return known
+    if (!isOwn(name) && ++this.userNameCount > userNamesMax) return void this.omit(name, tooManyNames)
     const family: Family = { name, help, kind, labelNames, buckets: [...buckets], seriesByLabels: new Map() }
     this.familiesByName.set(name, family)
     this.onFamily(family)

@@ -51,7 +51,7 @@ const problemsOf = ({ args = [], env = [], envFrom = [] }: Container, member: Me
     EFFECTMQ_CLUSTER_NODES: `${votes(member.pool) ? member.id : member.id + 1}@voter:${rpcPort}`
   }
   const flags = args.filter((_, at) => args[at - 1] === "--set").map((flag) => flag.replaceAll("$$", "$"))
-  const mayHideAnything = envFrom.length > 0 || env.some(({ name }) => name === "EFFECTMQ_CONFIG")
+  const mayHideAnything = envFrom.length > 0 || env.some(({ name }) => name === "EFFECTMQ_CONFIG" || name === "EFFECTMQ_PARTS")
   const namesHiddenVariable = (flag: string) =>
     flag.includes("${") && (envFrom.length > 0 || hidden.some(({ name }) => flag.includes(name)))
   hiddenKeys.push(...flags.filter(namesHiddenVariable).map((flag) => flag.slice(0, flag.indexOf("="))))

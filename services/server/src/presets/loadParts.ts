@@ -7,7 +7,7 @@
 import { createRequire, registerHooks } from "node:module"
 import { resolve } from "node:path"
 import { pathToFileURL } from "node:url"
-import { assertParts, type ServerOptions } from "./parts.js"
+import { assertParts, optionNames, type ServerOptions } from "./parts.js"
 
 /** An installed package that is written for Effect 3 cannot run on Effect 4, so it keeps its own copy. */
 const needsEffect3 = (importerUrl = ""): boolean => {
@@ -37,6 +37,9 @@ export const loadParts = async (path: string): Promise<ServerOptions> => {
   const exported = await import(pathToFileURL(resolve(path)).href)
   const parts: unknown = "default" in exported ? exported.default : { ...exported }
   assertParts(parts)
+  // Ignoring such an export would leave the built-in part in force.
+  const ignored = optionNames.find((name) => exported[name] !== undefined && !(name in parts))
+  if (ignored !== undefined) throw new TypeError(`${ignored} is exported by name, but the default export does not have it`)
   if (Object.keys(parts).length === 0) throw new TypeError("the module exports no options of Presets.server")
   return parts
 }

@@ -52,14 +52,15 @@ const checksByOption: ReadonlyMap<string, readonly [expected: string, isValid: (
   ["interceptors", ["a list of Layers, such as Interceptor.layer(interceptor)", listOf(Layer.isLayer)]]
 ])
 
+export const optionNames: ReadonlyArray<string> = [...checksByOption.keys()]
+
 /** Node runs TypeScript without checking it, and a mistyped option would silently leave the built-in part in force. */
 export function assertParts(given: unknown): asserts given is ServerOptions {
   if (!Predicate.isObject(given) || Effect.isEffect(given) || Layer.isLayer(given) || Predicate.isPromiseLike(given))
     throw new TypeError("the parts must be an object with the options of Presets.server")
   for (const [name, value] of Object.entries(given)) {
     const check = checksByOption.get(name)
-    if (check === undefined)
-      throw new TypeError(`${name} is not an option; the options are ${[...checksByOption.keys()].join(", ")}`)
+    if (check === undefined) throw new TypeError(`${name} is not an option; the options are ${optionNames.join(", ")}`)
     const [expected, isValid] = check
     if (value !== undefined && !isValid(value)) throw new TypeError(`the option ${name} must be ${expected}`)
   }
