@@ -389,7 +389,7 @@ it("a rule stays within its tenant and its user's rights", async () => {
   const { errors, sent } = await admin.status("rules/relay?tenant=other", ({ failed }) => failed === 3)
   expect([sent, inside.got, outside.got]).toEqual([1, ["open by root"], []])
   expect(errors.map(({ message }) => message)).toEqual([
-    "there is no user eve",
+    "there is no user deleted:eve",
     'user eve may not read "secret/#"',
     "mqtt secret/out: not authorized to publish to secret/out"
   ])

@@ -99,7 +99,7 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
 
     it("bring topic permissions, for MQTT and AMQP", async () => {
       const listed = await send(fileOf("ann", ".*", { write: "^(up|log)\\.{username}\\..*", read: "^down\\." }))
-      expect(listed).toMatch(/^[^\n]*topics that begin with \$[^\n]*$/)
+      expect(listed).toBe("")
       const allowed = await byMqtt("ann", ["up/ann/1", "log/ann/1", "up/bob/1", "up/ann"], ["down/#", "up/#", "#"])
       expect(allowed).toEqual(["up/ann/1", "log/ann/1", "down/#"])
       expect(await mayPublish("ann", "amq.topic", "up.ann.1")).toBe(true)

@@ -180,15 +180,15 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
   })
 
   it("cancels the consumers of a stream whose source gets another partition", async () => {
-    await source.createTopic("grown")
-    await mirror("grown")
-    await caughtUp(source, target, "grown")
+    await source.createTopic("widened")
+    await mirror("widened")
+    await caughtUp(source, target, "widened")
     const { channel } = await amqpAt(target.process.amqpPort)
-    await channel.assertQueue("grown", { arguments: { "x-queue-type": "stream" } })
+    await channel.assertQueue("widened", { arguments: { "x-queue-type": "stream" } })
     await channel.prefetch(1)
-    const cancelled = () => new Promise((resolve) => channel.consume("grown", resolve))
+    const cancelled = () => new Promise((resolve) => channel.consume("widened", resolve))
     const first = cancelled()
-    await source.admin("PATCH", "topics/grown", { partitions: 2 })
+    await source.admin("PATCH", "topics/widened", { partitions: 2 })
     expect([await first, await cancelled()]).toEqual([null, null])
   })
 

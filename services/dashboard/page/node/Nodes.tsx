@@ -1,6 +1,7 @@
 /**
  * The nodes of the cluster: who leads, who is silent, who is behind; and who is to lead, or to go.
  */
+import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
