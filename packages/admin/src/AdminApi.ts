@@ -161,10 +161,7 @@ const confirmed = <E, R>(app: Responder<E, R>) =>
   })
 
 // A client id or topic in a path is as long as its name may be.
-const appOf = (api: Api) =>
-  confirmed(withPartWarnings(dispatch(allowed(api), { prefix, parameterLengthMax: headerBytesMax }))).pipe(
-    Effect.catchTag("RouteNotFound", (error) => Effect.fail(explainNotFound(api.routes, error)))
-  )
+const appOf = (api: Api) => confirmed(withPartWarnings(dispatch(allowed(api), { prefix, parameterLengthMax: headerBytesMax })))
 
 type Request = HttpServerRequest.HttpServerRequest
 type Needs = Exclude<Effect.Services<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>
@@ -202,7 +199,9 @@ const mounted = Layer.effectDiscard(
     const watches: Watches.WatchesService = yield* Watches.make(lookAt, () => live.current["admin.watchedPathsMax"])
     const context = given.pipe(Context.add(Watches.Watches, watches), Context.add(RoutingResource.ClusterLook, lookAt))
     const own = Effect.updateContext(whole(appOf(served)), (request: Context.Context<Request>) => Context.merge(context, request))
-    const api = yield* OtherNodes.make(own, resources, served.routes, live.current["admin.importBytesMax"])
+    const ofCluster = yield* OtherNodes.make(own, resources, served.routes, live.current["admin.importBytesMax"])
+    // A node without protocols has passed such a request on to a broker by now.
+    const api = Effect.catchTag(ofCluster, "RouteNotFound", (error) => Effect.fail(explainNotFound(served.routes, error)))
     // The HTTP server is older than the exporter.
     yield* server.mount(Effect.provideService(withSpans(api, Object.keys(served.routes)), Spans, yield* Spans))
     for (const { scrape, view } of (yield* ServedProtocols).values()) {

@@ -60,6 +60,7 @@ it("simultaneous changes of one topic's configs are all kept", async () => {
     retentionMs: 3_600_000,
     retentionBytes: 1_000_000,
     settings: [
+      { key: "kafka.given.retention.ms", value: "3600000" },
       { key: "max.message.bytes", value: "5000" },
       { key: "segment.ms", value: "70000" }
     ]

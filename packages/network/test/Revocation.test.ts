@@ -33,7 +33,9 @@ const start = (authorities: string, lists: string) =>
   })
 
 const connect = (port: number, client: Issued) =>
-  Effect.promise(() => tlsClient(port, { cert: client === clients.guest ? client.cert : pemOf(client, issuing), key: client.key }))
+  Effect.promise(() =>
+    tlsClient(port, { cert: client === clients.guest ? client.cert : pemOf(client, issuing), key: client.key })
+  )
 
 const complete = ofRoot + ofIssuing + ofOther
 const withoutIssuing = revocationList(root, [issuing]) + ofIssuing + ofOther

@@ -145,7 +145,10 @@ it("sends to a healthy leader while another leader is dead and no broker answers
         timestampMs: 0,
         topic: "local"
       }
-      return sink?.send({ name: "local", logId: "0", partition, from: 0, records: [record] }, outcomes) ?? Effect.die("the connector has no sink")
+      return (
+        sink?.send({ name: "local", logId: "0", partition, from: 0, records: [record] }, outcomes) ??
+        Effect.die("the connector has no sink")
+      )
     })
   )
   expect(await Effect.runPromise(Effect.scoped(sendAll))).toMatchObject([{ message: "connection refused" }, undefined])

@@ -127,8 +127,8 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
 })
 
 const compareConnector = handle(ruleRoutes, "POST /connectors/:name/compare", function* () {
-  const { options } = (yield* named(connectors)).value
   const { start: _, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
+  const { options } = (yield* named(connectors)).value
   const comparable = (one: ConnectorOptions) => ({ ...one, isPaused: one.isPaused === true })
   return ok({ differences: differingFields(comparable(options), comparable(given)) })
 })

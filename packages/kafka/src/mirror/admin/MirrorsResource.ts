@@ -114,7 +114,8 @@ export const mirrorResources = (
   })
 
   const compare = handle(mirrorRoutes, "POST /mirrors/:name/compare", function* () {
-    return ok({ differences: differingFields((yield* named).value.options, yield* optionsInBody) })
+    const given = yield* optionsInBody
+    return ok({ differences: differingFields((yield* named).value.options, given) })
   })
 
   const afterEnd = (mirror: Mirror, warnings: ReadonlyArray<string>, differences?: MirrorView["differences"]) =>
