@@ -8,7 +8,7 @@ const place = { tenant: "default", groupId: "g", topic: "t", topicId: 7, partiti
 
 it("a store that arrives after a later call of the same holder changes nothing", () => {
   let stored: OffsetCommit["committed"] | undefined
-  const group = { modern: { type: "share" }, offsets: { get: () => stored } }
+  const group = { modern: { type: "share" }, offsets: { get: () => stored, topics: () => new Map() } }
   const home = {
     topics: { latest: () => ({ topicId: 7, createdAtMs: 0 }) },
     groups: {
@@ -41,7 +41,7 @@ it("a store that arrives after a later call of the same holder changes nothing",
 it("a call whose write does not end is answered when its time is over", async () => {
   const after = vi.spyOn(systemTime, "after").mockReturnValue(() => {})
   onTestFinished(() => after.mockRestore())
-  const group = { modern: { type: "share" }, offsets: { get: () => undefined } }
+  const group = { modern: { type: "share" }, offsets: { get: () => undefined, topics: () => new Map() } }
   const home = {
     topics: { latest: () => ({ topicId: 7, createdAtMs: 0 }) },
     groups: { has: () => true, group: () => group, whenWritten: () => {} }

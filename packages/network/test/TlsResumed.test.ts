@@ -25,6 +25,7 @@ it("where a certificate is required, a resumed session has one too", async () =>
     const server = createServer((socket) => {
       const gate = {
         wait: () => {},
+        refusesNow: () => false,
         refuse: (_arrival: Arrival, _reason: string, detail?: string) => {
           refused.push(detail)
           socket.destroy()

@@ -1,4 +1,5 @@
 /** The limits on the requests that a sink has in flight for all partitions of a shard group. */
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import type { Connector } from "../src/Connector.js"
@@ -6,7 +7,7 @@ import { shovel } from "../src/connectors/shovel/shovel.js"
 import { webhook } from "../src/connectors/webhook/webhook.js"
 import type { Job } from "../src/jobs/Job.js"
 
-const job = { host: {}, environment: {} } as unknown as Job
+const job = { host: { budget: noBudget }, environment: {} } as unknown as Job
 
 const mostAtOnce = ({ sink }: Connector) => {
   let [running, runningMax] = [0, 0]

@@ -157,6 +157,7 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
     const rule = { who: { user: "maker" }, filter: "kept" }
     await target.admin("PUT", "acl/rules/make", { ...rule, effect: "allow", action: "configure", operation: "create" })
     await target.admin("PUT", "acl/rules/keep", { ...rule, effect: "deny", action: "publish", operation: "write" })
+    await target.admin("PUT", "acl/rules/open", { who: { user: "$anonymous" }, filter: "kept", effect: "allow", action: "all" })
     await target.admin("PUT", "mirrors/kept", { ...options, user: "maker" })
     await target.shows("kept", /may not write the topic kept/)
     await target.produce("kept", 0, ["still writable"])
