@@ -1,7 +1,7 @@
 /**
  * A mirror whose stored state has neither the source's leader epochs nor a note on MQTT filters, as the first builds with mirrors wrote it.
  */
-import { expect, it, onTestFailed, onTestFinished } from "vitest"
+import { beforeAll, expect, it, onTestFailed, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { Broker } from "../../support/MirrorSites.js"
 import { bundleRelease, hasRelease } from "../../support/Releases.js"
@@ -9,6 +9,9 @@ import { batchAt, first, startSource } from "../../support/ScriptedSource.js"
 import { until } from "../../support/Until.js"
 
 const commit = "f6429ec2"
+
+// On a new machine, the first bundle waits for a build of the last release, which takes minutes beside other suites.
+beforeAll(async () => void (hasRelease(commit) && (await bundleRelease(commit))), 1_200_000)
 
 const hotAt = (offset: number) => batchAt(offset, { records: [["hot", 10, Date.now()]], producer: { partitionLeaderEpoch: 0 } })
 
