@@ -4,6 +4,7 @@
 import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { emptyContents } from "@effectmq/raft/stores/MemoryRaftStore"
+import { Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { Disk, DiskError, type DiskService, writevFully } from "@effectmq/storage/disk/Disk"
@@ -117,10 +118,9 @@ export class ClusterNode {
     const { composition, founders, world } = around
     if (process.alive) return
     const node = Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), roles, founders }))
-    // A killed node never unsubscribes, so the watch of the real heap would keep the whole run in memory.
-    const starting = process.start(
-      Layer.provide(node, [Layer.succeed(HeapWatch.HeapWatch, HeapWatch.make()), around.memory?.layerFor(nodeId) ?? Layer.empty])
-    )
+    // A killed node never unsubscribes, so the watch of the real heap, or a shared budget, would keep the whole run in memory.
+    const budget = around.memory?.layerFor(nodeId) ?? Layer.succeed(MemoryBudget, new Budget())
+    const starting = process.start(Layer.provide(node, [Layer.succeed(HeapWatch.HeapWatch, HeapWatch.make()), budget]))
     const { incarnation } = process
     void starting.then(async (started) => {
       if (process.incarnation !== incarnation) return
