@@ -8,7 +8,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Spans } from "@effectmq/metrics/tracing/Spans"
-import { staleHeader } from "@effectmq/schemas/admin/AdminError"
+import { staleHeader, warningHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -178,7 +178,12 @@ const look =
     const request = requestOf("GET", `/api/v1${path}`, undefined)
     return Effect.flatMap(api, wholeResponseOf).pipe(
       withErrors,
-      Effect.map(({ body, status }) => answerOfBytes(status, body._tag === "Uint8Array" ? body.body : Buffer.alloc(0))),
+      Effect.map(({ body, headers, status }) =>
+        // A spread would decode the whole text.
+        Object.assign(answerOfBytes(status, body._tag === "Uint8Array" ? body.body : Buffer.alloc(0)), {
+          warning: headers[warningHeader]
+        })
+      ),
       Effect.provideService(AdminCaller, { user: undefined, ...caller, role, isWatching: true }),
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
       Effect.scoped

@@ -12,6 +12,8 @@ export const WatchEvent = Schema.Struct({
   watch: Schema.String,
   /** As the path alone is answered: 200, or why not. */
   status: Schema.Int,
+  /** The header `effectmq-warning` of that answer. */
+  warning: Schema.optionalKey(Schema.String),
   body: Schema.optionalKey(Schema.Unknown)
 })
 export type WatchEvent = typeof WatchEvent.Type

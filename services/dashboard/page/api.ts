@@ -1,9 +1,10 @@
 /**
  * The admin API as the page sees it: JSON in and out, and the token where one is wanted.
  */
-import type { AdminErrorBody } from "@effectmq/schemas/admin/AdminError"
+import { type AdminErrorBody, warningHeader } from "@effectmq/schemas/admin/AdminError"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { signal } from "@preact/signals"
+import { pageKey, tenant } from "./address.js"
 
 const tokenKey = "effectmq-token"
 
@@ -18,7 +19,19 @@ signInWanted.subscribe((isWanted) => {
   if (isWanted) sessionStorage.removeItem(tokenKey)
 })
 
-export const tenant = signal("default")
+/** Counts the changes that were requested on this page. A result from before the last one may be out of date. */
+export const changeCount = signal(0)
+
+/** The warnings that came with the answers of the current page, such as that a replaced part of the broker may ignore its data. */
+export const warnings = signal<ReadonlyArray<string>>([])
+
+pageKey.subscribe(() => {
+  warnings.value = []
+})
+
+export const addWarning = (text: string | null | undefined): void => {
+  if (text && !warnings.peek().includes(text)) warnings.value = [...warnings.peek(), text]
+}
 
 export const keepToken = (given: string): void => {
   if (given === "") sessionStorage.removeItem(tokenKey)
@@ -41,11 +54,12 @@ export type Query = Readonly<Record<string, string | number | undefined>>
 
 const withoutTenant = new Set(["status", "history", "changes", "cluster", "alarms", "config", "tenants", "sign-in"])
 
-/** Below `/api/v1`: each part is escaped, and another tenant than (default) is named. */
+/** Below `/api/v1`: each part is escaped, and the tenant of the page is named unless the query names one. */
 export const addressOf = (path: ReadonlyArray<string>, query: Query = {}): string => {
   const parameters = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) if (value !== undefined) parameters.set(name, String(value))
-  if (tenant.value !== "default" && !withoutTenant.has(path[0] ?? "")) parameters.set("tenant", tenant.value)
+  const needsTenant = !parameters.has("tenant") && !withoutTenant.has(path[0] ?? "")
+  if (needsTenant && tenant.value !== "default") parameters.set("tenant", tenant.value)
   return `/${path.map(encodeURIComponent).join("/")}${parameters.size === 0 ? "" : `?${parameters}`}`
 }
 
@@ -61,16 +75,23 @@ export const refusalOf = (status: number, body: unknown): string => {
 /** A browser resolves these in an address, however they are escaped: the request would go to another path. */
 export const isDotSegment = (name: string): boolean => name === "." || name === ".."
 
-interface Wish {
+interface CallOptions {
   readonly method?: string
   readonly body?: unknown
   readonly query?: Query
   readonly mustBeNew?: boolean
 }
 
-export const call = async <A>(path: ReadonlyArray<string>, { method = "GET", body, query, mustBeNew }: Wish = {}): Promise<A> => {
+/** Checks and previews are sent with POST, but change nothing. */
+const isChange = (method: string, path: ReadonlyArray<string>): boolean =>
+  method !== "GET" && !(method === "POST" && (path[1] === "try" || path.at(-1) === "preview"))
+
+export const call = async <A>(
+  path: ReadonlyArray<string>,
+  { method = "GET", body, query, mustBeNew }: CallOptions = {}
+): Promise<A> => {
   if (path.some(isDotSegment)) throw new Refused(400, "the names . and .. cannot be used in a URL")
-  const response = await fetch(`/api/v1${addressOf(path, query)}`, {
+  const request = {
     method,
     headers: {
       ...authorization(),
@@ -78,8 +99,16 @@ export const call = async <A>(path: ReadonlyArray<string>, { method = "GET", bod
       ...(mustBeNew === true ? { "if-none-match": "*" } : {})
     },
     ...(body === undefined ? {} : { body: stringifyWithBigInts(body) })
-  })
-  const text = await response.text()
+  }
+  const askedOn = pageKey.peek()
+  const [response, text] = await fetch(`/api/v1${addressOf(path, query)}`, request)
+    .then(async (answered) => [answered, await answered.text()] as const)
+    .catch(() => {
+      const outcome = isChange(method, path) ? " It is unknown whether the change was made, so check before you repeat it." : ""
+      throw new Error(`The broker is not responding.${outcome}`)
+    })
+  if (askedOn === pageKey.peek()) addWarning(response.headers.get(warningHeader))
+  if (response.ok && isChange(method, path)) changeCount.value++
   let answer: unknown
   try {
     answer = text === "" ? undefined : parseWithBigInts(text)

@@ -5,9 +5,12 @@ import { consentAdvice, consentRequired } from "@effectmq/schemas/admin/AdminErr
 import type { Consent } from "@effectmq/schemas/admin/Queries"
 import { signal } from "@preact/signals"
 import type { ComponentChildren } from "preact"
-import { useEffect, useRef, useState } from "preact/hooks"
-import { call, Refused } from "./api.js"
+import { useEffect, useRef } from "preact/hooks"
+import { useAction } from "./action.js"
+import { pageKey } from "./address.js"
+import { call, type Query, Refused } from "./api.js"
 import { useMayChange } from "./rights.js"
+import { short } from "./text.js"
 import { Problem } from "./ui.js"
 
 export interface Question {
@@ -28,6 +31,14 @@ const consentQuestion = ({ act, done, label }: Omit<Question, "question">, error
     : undefined
 
 const asked = signal<(Question & { readonly answer: (isDone: boolean) => void }) | undefined>(undefined)
+
+const close = (isDone = false): void => {
+  asked.peek()?.answer(isDone)
+  asked.value = undefined
+}
+
+// A question belongs to the page that asked it. On another page, its action could reach another tenant.
+pageKey.subscribe(() => close())
 
 /** Resolves to true once the action has succeeded, and to false if the user cancels. */
 export const ask = (question: Question): Promise<boolean> =>
@@ -53,47 +64,50 @@ export const askIfNeeded = async ({
   return true
 }
 
-export const Asked = () => {
+/** `tenant`: the tenant that the action applies to, if it needs to be named. */
+export const Asked = ({ tenant }: { readonly tenant: string | undefined }) => {
   const dialog = useRef<HTMLDialogElement>(null)
-  const [problem, setProblem] = useState<string>()
-  const [isBusy, setBusy] = useState(false)
+  const { button, clear, problem, run } = useAction()
   const now = asked.value
   useEffect(() => {
-    setProblem(undefined)
+    clear()
     if (now === undefined) dialog.current?.close()
     else if (dialog.current?.open === false) dialog.current.showModal()
     // A repeated key press must not answer a second question.
     else dialog.current?.querySelector<HTMLElement>("[autofocus]")?.focus()
   }, [now])
-  const close = (isDone = false) => {
-    asked.value?.answer(isDone)
-    asked.value = undefined
-  }
   const go = async (question: Question) => {
-    setBusy(true)
+    const askedOn = pageKey.peek()
     try {
       await question.act({})
-      close(true)
-      question.done?.()
     } catch (error) {
       const second = consentQuestion(question, error)
-      if (second !== undefined && asked.value === question) asked.value = { ...second, answer: asked.value.answer }
-      else setProblem(error instanceof Error ? error.message : String(error))
+      if (second === undefined || asked.value !== question) throw error
+      asked.value = { ...second, answer: asked.value.answer }
+      return
     }
-    setBusy(false)
+    if (asked.value === question) close(true)
+    if (askedOn === pageKey.peek()) question.done?.()
   }
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={() => close()}>
+    <dialog ref={dialog} aria-labelledby="question" onClose={({ currentTarget }) => currentTarget.open || close()}>
       {now === undefined ? null : (
         <>
-          <p id="question">{now.question}</p>
+          <div id="question">
+            <p>{now.question}</p>
+            {tenant === undefined ? null : (
+              <p>
+                Tenant: <strong>{short(tenant)}</strong>
+              </p>
+            )}
+          </div>
           {now.details}
           <Problem of={problem} />
           <div class="row end">
-            <button type="button" autofocus onClick={() => close()}>
-              Cancel
+            <button type="button" autofocus onClickCapture={button.onClickCapture} onClick={() => close()}>
+              {now.question.startsWith("Cancel ") ? "Keep" : "Cancel"}
             </button>
-            <button type="button" class="danger" disabled={isBusy} onClick={() => void go(now)}>
+            <button type="button" class="danger" {...button} onClick={() => void run(() => go(now))}>
               {now.label}
             </button>
           </div>
@@ -111,7 +125,26 @@ export const Act = (question: Question) =>
     </button>
   ) : null
 
+/** A button whose action needs no question, or has to ask the broker before it can word one. */
+export const Button = ({ label, act }: { readonly label: string; readonly act: () => Promise<unknown> }) => {
+  const { button, problem, run } = useAction()
+  return useMayChange() ? (
+    <>
+      <button type="button" class="small" {...button} onClick={() => void run(act)}>
+        {label}
+      </button>
+      <Problem of={problem} />
+    </>
+  ) : null
+}
+
+interface DeleteProps extends Omit<Question, "label" | "act"> {
+  readonly path: ReadonlyArray<string>
+  /** For example the count that the question names, which the broker then checks. */
+  readonly query?: Query
+}
+
 /** A button that deletes a resource of the admin API after a question. */
-export const Delete = ({ path, ...rest }: Omit<Question, "label" | "act"> & { readonly path: ReadonlyArray<string> }) => (
-  <Act {...rest} label="Delete" act={(query) => call(path, { method: "DELETE", query })} />
+export const Delete = ({ path, query, ...rest }: DeleteProps) => (
+  <Act {...rest} label="Delete" act={(consent) => call(path, { method: "DELETE", query: { ...query, ...consent } })} />
 )

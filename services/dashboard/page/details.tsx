@@ -3,9 +3,11 @@
  */
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { ComponentChildren } from "preact"
-import { useState } from "preact/hooks"
+import { useResult } from "./action.js"
 import { tableOf } from "./amqp/table.js"
-import { Name, Problem, TextField } from "./ui.js"
+import { Needs } from "./rights.js"
+import { visibleLines } from "./text.js"
+import { type Fields, Form, Name, TextField, TextLine } from "./ui.js"
 
 export const Figures = ({ of }: { readonly of: ReadonlyArray<readonly [label: string, value: ComponentChildren]> }) => (
   <dl class="figures card">
@@ -18,8 +20,6 @@ export const Figures = ({ of }: { readonly of: ReadonlyArray<readonly [label: st
   </dl>
 )
 
-export type Fields = (name: string) => string
-
 /** Keeps its fields for the next time, and shows the sentence that `send` answers. */
 export const RepeatForm = ({
   label,
@@ -30,27 +30,18 @@ export const RepeatForm = ({
   readonly send: (fields: Fields) => Promise<string | undefined>
   readonly children: ComponentChildren
 }) => {
-  const [state, setState] = useState<{ isBusy?: boolean; said?: string | undefined; problem?: string }>({})
+  const [said, setSaid] = useResult<string>()
+  const sendAndKeep = async (fields: Fields) => {
+    setSaid(undefined)
+    setSaid(await send(fields))
+    return false
+  }
   return (
-    <form
-      class="row"
-      onSubmit={(event) => {
-        event.preventDefault()
-        const data = new FormData(event.currentTarget)
-        setState({ isBusy: true })
-        send((name) => String(data.get(name) ?? "")).then(
-          (said) => setState({ said }),
-          (error: Error) => setState({ problem: error.message })
-        )
-      }}
-    >
-      {children}
-      <button type="submit" disabled={state.isBusy}>
-        {label}
-      </button>
-      {state.said === undefined ? null : <p role="status">{state.said}</p>}
-      <Problem of={state.problem} />
-    </form>
+    <Needs by="anybody">
+      <Form label={label} send={sendAndKeep} after={said === undefined ? null : <p role="status">{said}</p>}>
+        {children}
+      </Form>
+    </Needs>
   )
 }
 
@@ -81,7 +72,7 @@ export const Pairs = ({ of }: { readonly of: ReadonlyArray<Pair> }) => (
         <span class="quiet">
           <Name text={name} />:
         </span>{" "}
-        <Name text={value === "" ? '""' : value} />
+        {value.length > 100 ? <TextLine text={visibleLines(value)} /> : <Name text={value === "" ? '""' : value} />}
       </div>
     ))}
   </>

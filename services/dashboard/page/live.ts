@@ -5,8 +5,10 @@
 import type { WatchEvent } from "@effectmq/schemas/admin/Events"
 import { signal } from "@preact/signals"
 import { useEffect, useLayoutEffect, useState } from "preact/hooks"
+import { tenant } from "./address.js"
 import {
   addressOf,
+  addWarning,
   authorization,
   call,
   isDotSegment,
@@ -14,7 +16,6 @@ import {
   Refused,
   refusalOf,
   signInWanted,
-  tenant,
   token
 } from "./api.js"
 
@@ -40,6 +41,12 @@ const pathLengthMax = 4000
 const pollMs = 5000
 const retryMsMax = 5000
 
+/** The broker sends a heartbeat every 15 seconds. A broker that hangs, or a lost network, does not close the stream. */
+const quietMsMax = 20_000
+
+/** By then, the broker has looked at a watched path again. */
+const resyncMs = 3000
+
 let stream: AbortController | undefined
 let isPlanned = false
 
@@ -47,19 +54,21 @@ let isPlanned = false
 const refusal = (status: number, error: string): Answer =>
   status === 404 ? { data: undefined, error, isMissing: true } : { error }
 
-const tell = ({ body, status, watch }: WatchEvent): void => {
+const tell = ({ body, status, warning, watch }: WatchEvent): void => {
+  if (listenersByPath.has(watch)) addWarning(warning)
   if (status === 401) signInWanted.value = true
   const answer = status < 300 ? { data: body } : refusal(status, refusalOf(status, body))
   for (const listener of listenersByPath.get(watch) ?? []) listener(answer)
 }
 
-const read = async (body: ReadableStream<Uint8Array>): Promise<void> => {
+const read = async (body: ReadableStream<Uint8Array>, onData: () => void): Promise<void> => {
   const reader = body.getReader()
   const decoder = new TextDecoder()
   let text = ""
   for (;;) {
     const { done, value } = await reader.read()
     if (done) return
+    onData()
     text += decoder.decode(value, { stream: true })
     const events = text.split("\n\n")
     text = events.pop() ?? ""
@@ -80,8 +89,18 @@ const wait = (ms: number, signal: AbortSignal) =>
 const listen = async (paths: ReadonlyArray<string>, { signal }: AbortController): Promise<void> => {
   const query = new URLSearchParams(paths.map((path): [string, string] => ["watch", path]))
   for (let retryMs = 250; !signal.aborted; retryMs = Math.min(retryMsMax, retryMs * 2)) {
+    const quiet = new AbortController()
+    let watchdog: ReturnType<typeof setTimeout> | undefined
+    const expectData = () => {
+      clearTimeout(watchdog)
+      watchdog = setTimeout(() => quiet.abort(), quietMsMax)
+    }
     try {
-      const response = await fetch(`/api/v1/events?${query}`, { headers: authorization(), signal })
+      expectData()
+      const response = await fetch(`/api/v1/events?${query}`, {
+        headers: authorization(),
+        signal: AbortSignal.any([signal, quiet.signal])
+      })
       if (response.status === 401) {
         signInWanted.value = true
         return
@@ -89,10 +108,12 @@ const listen = async (paths: ReadonlyArray<string>, { signal }: AbortController)
       if (response.ok && response.body !== null) {
         silence.value = undefined
         retryMs = 250
-        await read(response.body)
+        await read(response.body, expectData)
       } else silence.value = refusalOf(response.status, await response.json().catch(() => undefined))
     } catch {
       if (!signal.aborted) silence.value = "The broker is not responding. Reconnecting; the data shown may be stale."
+    } finally {
+      clearTimeout(watchdog)
     }
     await wait(retryMs, signal)
   }
@@ -115,6 +136,14 @@ const reopen = (): void => {
 
 document.addEventListener("visibilitychange", reopen)
 token.subscribe(reopen)
+
+let resyncTimer: ReturnType<typeof setTimeout> | undefined
+
+/** A stream reports only changes, so it would never correct a reloaded answer that has returned to its old value. A new stream does. */
+const resyncSoon = (): void => {
+  clearTimeout(resyncTimer)
+  resyncTimer = setTimeout(reopen, resyncMs)
+}
 
 const watch = (path: string, listener: Listener): (() => void) => {
   const listeners = listenersByPath.get(path) ?? new Set()
@@ -178,6 +207,6 @@ export const useLive = <A>(path: ReadonlyArray<string> | undefined, query: Query
     data: isOwn ? (answer.data as A | undefined) : undefined,
     error: isOwn ? answer.error : undefined,
     isMissing: isOwn && answer.isMissing === true,
-    reload: () => void load()
+    reload: () => void load().then(resyncSoon)
   }
 }

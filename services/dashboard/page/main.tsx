@@ -1,48 +1,22 @@
 /**
  * The page of an operator: a list of places on the left, one of them on the right. The address after `#` says which.
  */
-import { signal } from "@preact/signals"
 import { render } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import { signInWanted, tenant } from "./api.js"
-import { silence, useLive } from "./live.js"
+import { address, pageKey } from "./address.js"
+import { signInWanted, warnings } from "./api.js"
+import { keepFocus } from "./focus.js"
+import { silence } from "./live.js"
 import { Asked } from "./ask.js"
 import { finding, places, type Route, unlisted } from "./places.js"
-import { caller, Needs } from "./rights.js"
+import { Needs } from "./rights.js"
 import { SignedInAs, SignIn, useCaller } from "./signIn.js"
 import { finishSignOn } from "./signOn.js"
+import { InKnownTenant, namedTenant, TenantChoice } from "./tenancy.js"
+import { short, visible } from "./text.js"
 import { WhenLoaded } from "./WhenLoaded.js"
 
 const icon = new URL("./icon.svg", import.meta.url).href
-
-const address = signal(location.hash)
-addEventListener("hashchange", () => {
-  address.value = location.hash
-})
-
-const Tenants = () => {
-  const tenants = useLive<ReadonlyArray<{ readonly name: string }>>(["tenants"])
-  const isDeleted = tenants.data?.every(({ name }) => name !== tenant.value)
-  useEffect(() => {
-    if (isDeleted) tenant.value = caller.value?.tenant ?? "default"
-  }, [isDeleted])
-  if ((tenants.data?.length ?? 0) < 2) return null
-  return (
-    <label class="tenant">
-      Tenant
-      <select
-        value={tenant.value}
-        onChange={(event) => {
-          tenant.value = event.currentTarget.value
-        }}
-      >
-        {tenants.data?.map((each) => (
-          <option key={each.name}>{each.name}</option>
-        ))}
-      </select>
-    </label>
-  )
-}
 
 /** Leads to whatever has that in its name. */
 const FindField = ({ sought }: { readonly sought: string }) => (
@@ -67,20 +41,10 @@ const FindField = ({ sought }: { readonly sought: string }) => (
   </search>
 )
 
-/** What stands in the address; what cannot be read is nobody's name. */
-const decoded = (text: string): string => {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
-}
-
 const App = () => {
   const [isOpen, setOpen] = useState(false)
   const heading = useRef<HTMLHeadingElement>(null)
-  const [path = "", ...rest] = address.value.replace(/^#\/?/, "").split("/")
-  const item = decoded(rest.join("/"))
+  const { item, path } = address.value
   const who = useCaller()
   const isOffered = ({ isOfCluster }: Route) => who?.tenant === undefined || isOfCluster !== true
   const all = [...places.flatMap((group) => group.places), ...unlisted].filter(isOffered)
@@ -88,17 +52,26 @@ const App = () => {
     title: inMenu,
     heading: title = inMenu,
     page: Page,
-    changes = "operator"
+    changes = "operator",
+    isOfCluster = false
   } = all.find((place) => place.path === path) ?? all[0]!
+  const tenant = isOfCluster ? undefined : namedTenant()
   const isFirst = useRef(true)
   useEffect(() => {
-    document.title = `${title} · EffectMQ`
+    document.title = [title, tenant, "EffectMQ"].filter(Boolean).join(" · ")
+  }, [title, tenant])
+  useEffect(() => {
     setOpen(false)
     // Who hears the page hears where it leads.
     if (!isFirst.current) heading.current?.focus()
     isFirst.current = false
   }, [title, item])
   if (signInWanted.value) return <SignIn />
+  const content = (
+    <WhenLoaded key={pageKey.value}>
+      <Page item={item} />
+    </WhenLoaded>
+  )
   return (
     <div class="app">
       <button type="button" class="skip" onClick={() => heading.current?.focus()}>
@@ -113,6 +86,7 @@ const App = () => {
           Menu
         </button>
         <nav id="places" aria-label="Main" class={isOpen ? "open" : ""}>
+          <TenantChoice />
           <FindField sought={path === finding.path ? item : ""} />
           {places.map(({ group, places: inGroup }) => (
             <ul key={group} aria-label={group}>
@@ -128,31 +102,33 @@ const App = () => {
               ))}
             </ul>
           ))}
-          <Tenants />
           <SignedInAs caller={who} />
         </nav>
       </header>
-      <main>
+      <main class={silence.value === undefined ? "" : "stale"}>
         <h1 ref={heading} tabIndex={-1}>
           {title}
+          {tenant === undefined ? null : <span class="quiet"> in the tenant {short(tenant)}</span>}
         </h1>
         {silence.value === undefined ? null : (
           <p class="problem" role="alert">
             {silence.value}
           </p>
         )}
-        <Needs by={changes}>
-          <WhenLoaded key={`${path}/${item}/${tenant.value}`}>
-            <Page item={item} />
-          </WhenLoaded>
-        </Needs>
+        {warnings.value.map((text) => (
+          <p key={text} class="card notice" role="note">
+            Warning: {visible(text)}.
+          </p>
+        ))}
+        <Needs by={changes}>{isOfCluster ? content : <InKnownTenant>{content}</InKnownTenant>}</Needs>
       </main>
-      <Asked />
+      <Asked tenant={tenant} />
     </div>
   )
 }
 
 void finishSignOn().then(() => {
-  address.value = location.hash
-  render(<App />, document.getElementById("app")!)
+  const root = document.getElementById("app")!
+  keepFocus(root)
+  render(<App />, root)
 })

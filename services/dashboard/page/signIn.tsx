@@ -3,26 +3,33 @@
  */
 import type { Caller, SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { useEffect, useState } from "preact/hooks"
-import { call, keepToken, signInWanted, tenant, token } from "./api.js"
+import { address, inTenant, replaceAddress } from "./address.js"
+import { call, keepToken, signInWanted, token } from "./api.js"
 import { caller, Needs } from "./rights.js"
 import { beginSignOn, signOnProblem } from "./signOn.js"
 import { date } from "./text.js"
 import { Form, InputField, Problem } from "./ui.js"
 
-/** Asks once who looks, and again when another token is there. */
+const callerRefreshMs = 4000
+
+const refreshCaller = async (): Promise<void> => {
+  const asked = token.peek()
+  // The stream of the page reports a broker that does not answer.
+  const answer = await call<Caller>(["sign-in"]).catch(() => undefined)
+  if (answer === undefined || asked !== token.peek()) return
+  if (answer.tenant !== undefined && address.peek().tenant === undefined) replaceAddress(inTenant(answer.tenant))
+  if (JSON.stringify(answer) !== JSON.stringify(caller.peek())) caller.value = answer
+}
+
+/** Asks who is signed in, and keeps asking, because the role can change while the page is open. */
 export const useCaller = (): Caller | undefined => {
-  const now = token.value
   useEffect(() => {
-    call<Caller>(["sign-in"]).then(
-      (answer) => {
-        caller.value = answer
-        if (answer.tenant !== undefined) tenant.value = answer.tenant
-      },
-      () => {
-        caller.value = undefined
-      }
-    )
-  }, [now])
+    caller.value = undefined
+    if (signInWanted.value) return
+    void refreshCaller()
+    const timer = setInterval(() => document.hidden || void refreshCaller(), callerRefreshMs)
+    return () => clearInterval(timer)
+  }, [token.value, signInWanted.value])
   return caller.value
 }
 

@@ -3,6 +3,7 @@
  */
 import type { SignedIn, SignOnBegun } from "@effectmq/schemas/admin/SignIn"
 import { signal } from "@preact/signals"
+import { replaceAddress } from "./address.js"
 import { call, keepToken, signInWanted } from "./api.js"
 
 const begunKey = "effectmq-sign-on"
@@ -14,7 +15,7 @@ export const signOnProblem = signal<string | undefined>(undefined)
 
 export const beginSignOn = async (): Promise<void> => {
   const { url, ...begun } = await call<SignOnBegun>(["sign-in", "oidc"], { method: "POST", body: { redirectUri } })
-  sessionStorage.setItem(begunKey, JSON.stringify({ ...begun, place: location.hash }))
+  sessionStorage.setItem(begunKey, JSON.stringify({ ...begun, place: location.search + location.hash }))
   location.assign(url)
 }
 
@@ -24,7 +25,7 @@ export const finishSignOn = async (): Promise<void> => {
   if (!answer.has("state")) return
   const { nonce, place = "", state, verifier } = JSON.parse(sessionStorage.getItem(begunKey) ?? "{}")
   sessionStorage.removeItem(begunKey)
-  history.replaceState(null, "", `/${place}`)
+  replaceAddress(`/${place}`)
   try {
     if (answer.get("state") !== state) throw new Error("this sign-in was not begun here: try again")
     const code = answer.get("code")

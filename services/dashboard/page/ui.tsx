@@ -3,15 +3,26 @@
  */
 import type { ComponentChildren, ComponentProps } from "preact"
 import { useEffect, useState } from "preact/hooks"
+import { useAction } from "./action.js"
+import { useFilter } from "./address.js"
+import { focusNextForm } from "./focus.js"
 import type { Live } from "./live.js"
 import { useMayChange } from "./rights.js"
 import { ago, date, lineOf, payloadText, short, visible } from "./text.js"
+
+/** A name is wrapped inside a word only if that word would not fit into a column. */
+const longWord = /[^\s-]{29}/
 
 export const Name = ({ text }: { readonly text: string | null | undefined }) =>
   text === null || text === undefined || text === "" ? (
     <span class="quiet">none</span>
   ) : (
-    <bdi title={text.length > 100 ? visible(text.slice(0, 1000)) : undefined}>{short(text)}</bdi>
+    <bdi
+      class={longWord.test(short(text)) ? "long" : undefined}
+      title={text.length > 100 ? visible(text.slice(0, 1000)) : undefined}
+    >
+      {short(text)}
+    </bdi>
   )
 
 /** When something was, as people say it; the exact time is told too. */
@@ -57,7 +68,14 @@ export const More = ({ label, children }: { readonly label: string; readonly chi
 /** Opens the form that changes the object of a row. */
 export const ChangeButton = ({ onClick }: { readonly onClick: () => void }) =>
   useMayChange() ? (
-    <button type="button" class="small" onClick={onClick}>
+    <button
+      type="button"
+      class="small"
+      onClick={({ currentTarget }) => {
+        focusNextForm(currentTarget)
+        onClick()
+      }}
+    >
       Change
     </button>
   ) : null
@@ -111,7 +129,7 @@ interface TableProps<A> {
 }
 
 export const Table = <A,>({ items, columns, none, id, label }: TableProps<A>) => {
-  if (items === undefined) return <p class="quiet">Loading…</p>
+  if (items === undefined) return <p class="quiet loading">Loading…</p>
   if (items.length === 0) return <p class="quiet">{none}</p>
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reached by the keyboard
@@ -151,36 +169,45 @@ export const Problem = ({ of }: { readonly of: Pick<Live<unknown>, "error"> | st
   )
 }
 
+/** Reads a field of a form by its name. */
+export type Fields = (name: string) => string
+
 /** A form whose fields are read by name when it is sent. It is emptied afterwards, unless `send` fails or answers false. */
 export const Form = ({
   label,
   send,
+  after,
   children
 }: {
   readonly label: string
-  readonly send: (fields: (name: string) => string) => Promise<unknown>
+  readonly send: (fields: Fields) => Promise<unknown>
+  /** Stands behind the button. */
+  readonly after?: ComponentChildren
   readonly children: ComponentChildren
 }) => {
-  const [problem, setProblem] = useState<string>()
+  const { button, problem, run } = useAction()
   if (!useMayChange()) return null
   return (
     <form
       class="row"
+      onKeyDown={(event) => {
+        // A key that is held down must not send the form again and again.
+        if (event.key === "Enter" && event.repeat && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault()
+      }}
       onSubmit={(event) => {
         event.preventDefault()
         const form = event.currentTarget
         const data = new FormData(form)
-        send((name) => String(data.get(name) ?? "")).then(
-          (result) => {
-            setProblem(undefined)
-            if (result !== false) form.reset()
-          },
-          (error: Error) => setProblem(error.message)
-        )
+        void run(async () => {
+          if ((await send((name) => String(data.get(name) ?? ""))) !== false) form.reset()
+        })
       }}
     >
       {children}
-      <button type="submit">{label}</button>
+      <button type="submit" {...button}>
+        {label}
+      </button>
+      {after}
       <Problem of={problem} />
     </form>
   )
@@ -245,9 +272,9 @@ export interface Search {
 
 export const pageSize = 50
 
-/** Where somebody is in a long list: what is sought, and the names behind which its pages begin. */
-export const useSearch = (first = ""): Search => {
-  const [text, setText] = useState(first)
+/** The position in a long list: the search text, and the names after which its pages begin. A second list on a page needs its own `filterName`. */
+export const useSearch = (filterName = "contains"): Search => {
+  const [text, setText] = useFilter(filterName)
   const [starts, setStarts] = useState<ReadonlyArray<string>>([])
   const contains = useSettled(text)
   useEffect(() => setStarts([]), [contains])

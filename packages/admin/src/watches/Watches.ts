@@ -15,6 +15,7 @@ import { isSameAnswer } from "./answerBytes.js"
 
 export interface Answer {
   readonly status: number
+  readonly warning?: string | undefined
   /** JSON. */
   readonly text: string
   /** The same JSON as UTF-8. If it is present, `text` may be decoded at each use, which takes long for a long list. */

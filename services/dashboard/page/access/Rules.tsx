@@ -94,7 +94,7 @@ type Row = readonly [at: number, rule: AclRule]
 
 export const Rules = () => {
   const acl = useLive<AclView>(["acl"])
-  const search = useSearch()
+  const search = useSearch("rule")
   const mayChange = useMayChange()
   const [edited, setEdited] = useState<Row>()
   const [problem, setProblem] = useState<string>()

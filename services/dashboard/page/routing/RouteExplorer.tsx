@@ -4,9 +4,9 @@
 import type { RouteStep, RouteTrial, TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import { useEffect, useState } from "preact/hooks"
 import { call } from "../api.js"
-import { ContentFields, type Fields, RepeatForm, textHeadersOf } from "../details.js"
+import { ContentFields, RepeatForm, textHeadersOf } from "../details.js"
 import { count, visible } from "../text.js"
-import { Field, InputField, Name, NameLink, Problem } from "../ui.js"
+import { Field, type Fields, InputField, Name, NameLink, Problem } from "../ui.js"
 
 type Protocol = TryRouteBody["protocol"]
 

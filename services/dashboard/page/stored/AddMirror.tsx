@@ -2,9 +2,8 @@
  * The form that creates a mirror. Client certificates, OAuth and MSK's IAM need `effectmq mirror create`.
  */
 import { call } from "../api.js"
-import type { Fields } from "../details.js"
 import { caller } from "../rights.js"
-import { ChoiceField, Form, InputField, More } from "../ui.js"
+import { ChoiceField, type Fields, Form, InputField, More } from "../ui.js"
 
 const listOf = (text: string): ReadonlyArray<string> | undefined => text.match(/[^\s,]+/g) ?? undefined
 
