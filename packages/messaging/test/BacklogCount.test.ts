@@ -21,7 +21,7 @@ it.each([
       done([], left.shift() ?? 6, 0)
   }
   countBacklog({} as never, log as never, instantTime as never)
-  expect(counts).toEqual([{ reached, until: 6 }])
+  expect(counts).toEqual([{ reached, until: 6, isInterrupted: reached < 6 }])
 })
 
 it("reads a long log only after the turn that asked for the count", () => {

@@ -1,6 +1,7 @@
 /**
  * Counts, after a restart, what waits in the log for subscribers that are away: one pass over each source for all of them, a piece at a
- * time, beside other work. Whoever comes back before it is done gets all that waits, and its count is of no use any more.
+ * time, beside other work. The feeds learn from it where their entries are. A subscriber that returns before it is done searches the rest
+ * of the log itself.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../subscribers/Match.js"
@@ -61,7 +62,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       )
       count(wanted, 0, 0, (counted) => {
         // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
-        if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
+        if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until, isInterrupted: nextOffset <= from }
         const next = Math.max(from + 1, nextOffset)
         const countNext = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
         const goOn = next >= until ? countNext : () => inTurnWithRoom("messaging.backlog-count", countNext, time)

@@ -4,7 +4,8 @@
  *
  * Per source the feed is *live* (it has seen everything dispatched; entries come from memory) or *lagging*: it takes part in reading the
  * log again (`LogReplay`) from its position, while it has room. It lags when its queue was full, and when there came something for its
- * reader while that was away; it is live again when it has got the last of that.
+ * reader while that was away; it is live again when it has got the last of that. It skips the gaps between the entries that it has missed
+ * (`BacklogGaps`), so catching up costs as much as its own backlog.
  *
  * Invariants
  * - Entries of one source reach the reader in offset order, each once between `attach` and `detach`.
@@ -14,6 +15,7 @@
  */
 import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
+import { type Gaps, gapOffsetsMin, gapStartAt, offsetAfterGaps } from "./BacklogGaps.js"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
@@ -105,6 +107,8 @@ export class LogFeed<M> implements ReplayRider {
   private readonly positions: Array<number>
   /** By source, one past the newest entry that may be for the reader and that the feed has not seen, or `live`. */
   private readonly missedEnds: Array<number>
+  /** By source, the ranges between the position and the missed end that hold nothing for the reader. Most feeds have none. */
+  private gapsBySource: Array<Gaps | undefined> | undefined = undefined
   /** The source that is read again for it. */
   private replaying = nowhere
   private attached = false
@@ -174,12 +178,18 @@ export class LogFeed<M> implements ReplayRider {
   attachCounted(): void {
     for (let source = 0; !this.wasAttached && source < this.positions.length; source++) {
       const count = this.log.counts[source]
+      if (count === undefined) continue
       const position = this.positions[source] as number
-      // The reader has to learn of a loss by retention.
-      if (count === undefined || position < this.log.start(source)) continue
-      this.positions[source] = Math.max(position, this.countedRanges?.[2 * source] ?? count.reached)
+      const start = this.log.start(source)
+      const first = this.countedRanges?.[2 * source] ?? count.reached
+      const end = this.countedRanges?.[2 * source + 1]
+      // The reader learns of a loss by retention from a read at its position.
+      const isOvertaken = position < start
+      if (isOvertaken) this.addGap(source, start, first)
+      else this.positions[source] = Math.max(position, first)
       const isWhollyCounted = count.reached === count.until && (this.missedEnds[source] as number) <= count.until
-      if (isWhollyCounted) this.missedEnds[source] = this.countedRanges?.[2 * source + 1] ?? 0
+      if (isWhollyCounted && !isOvertaken) this.missedEnds[source] = end ?? 0
+      else if (end !== undefined) this.addGap(source, end, count.reached)
     }
     this.attach()
   }
@@ -191,6 +201,7 @@ export class LogFeed<M> implements ReplayRider {
     this.wasAttached = true
     this.countedRanges = undefined
     this.marks = none
+    for (let source = 0; source < this.positions.length; source++) this.skipGaps(source)
     this.isTrimmed = this.positions.some((position, source) => this.isBehind(source) && position < this.log.start(source))
     // What retention has taken were the oldest: no more need go.
     this.skip = this.isTrimmed ? 0 : Math.max(0, this.missedCount - this.limits.offlineMax)
@@ -206,12 +217,19 @@ export class LogFeed<M> implements ReplayRider {
       const position = this.safePosition(source)
       const queuedEnd = this.queuedCount > 0 ? (this.positions[source] as number) : 0
       this.missedEnds[source] = Math.max(this.missedEnds[source] as number, queuedEnd)
+      this.addGapsOfQueue(source)
       this.positions[source] = position
     }
     this.attached = false
     this.missedCount += this.queuedCount
     this.missedAway = 0
     this.emptyQueue()
+  }
+
+  /** The feed is not used any more, and gives its memory back. */
+  close(): void {
+    this.detach()
+    for (let source = 0; source < this.positions.length; source++) this.removeGaps(source)
   }
 
   private emptyQueue(): void {
@@ -236,6 +254,7 @@ export class LogFeed<M> implements ReplayRider {
     for (let source = 0; source < this.positions.length; source++) {
       this.positions[source] = Math.max(this.positions[source] as number, this.log.dispatched(source))
       this.missedEnds[source] = 0
+      this.removeGaps(source)
       if (this.attached) this.goLiveIfCaughtUp(source)
     }
     return count
@@ -251,11 +270,13 @@ export class LogFeed<M> implements ReplayRider {
       const isForIt = this.isAboard && source === this.replaying
       if (isForIt && offset >= (this.positions[source] as number)) this.offerAgain(entry, match)
     } else if (!this.isLive(source)) {
-      // Nothing that came before was for the reader.
-      if (!this.isBehind(source)) this.positions[source] = Math.max(offset, this.positions[source] as number)
-      this.missedEnds[source] = offset + 1
       // The count of the backlog has not begun, and will include this entry.
-      if (this.log.lacksReaders && !this.wasAttached) return
+      const isCountedLater = this.log.lacksReaders && !this.wasAttached
+      // Nothing that came since the last missed entry was for the reader.
+      if (!this.isBehind(source)) this.moveTo(source, offset)
+      else if (!isCountedLater) this.addGap(source, this.missedEnds[source] as number, offset)
+      this.missedEnds[source] = offset + 1
+      if (isCountedLater) return
       if (!this.attached) this.dropOldest(entry)
       this.missedCount++
     } else if (offset >= (this.positions[source] as number) && !this.take(entry, match)) {
@@ -266,10 +287,12 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   private count({ offset, source }: LogEntry): void {
+    this.missedCount++
+    if (this.log.counts[source]?.isInterrupted === true) return
     const ranges = (this.countedRanges ??= new Array(2 * this.positions.length))
+    this.addGap(source, ranges[2 * source + 1] ?? offset, offset)
     ranges[2 * source] ??= offset
     ranges[2 * source + 1] = offset + 1
-    this.missedCount++
   }
 
   /** One more entry is missed while the reader is away: past the offline limit the oldest go. */
@@ -287,7 +310,7 @@ export class LogFeed<M> implements ReplayRider {
       const dropped = this.missedCount + 1 - (this.missedAway - missed)
       this.missedCount -= dropped
       this.reader.lost(dropped, "offline-max")
-      for (const [at, position] of positions.entries()) this.positions[at] = Math.max(this.positions[at] as number, position)
+      for (const [at, position] of positions.entries()) this.moveTo(at, position)
     }
   }
 
@@ -305,7 +328,7 @@ export class LogFeed<M> implements ReplayRider {
       if (this.missedCount > 0) this.missedCount--
       return
     }
-    this.positions[source] = offset
+    this.moveTo(source, offset)
     this.stopReplay()
   }
 
@@ -402,9 +425,50 @@ export class LogFeed<M> implements ReplayRider {
     return (this.positions[source] as number) < (this.missedEnds[source] as number)
   }
 
+  private addGap(source: number, start: number, end: number): void {
+    if (end - start < gapOffsetsMin) return
+    const gaps = this.log.gaps.add(this.gapsBySource?.[source], start, end)
+    if (gaps !== undefined) (this.gapsBySource ??= new Array(this.positions.length))[source] = gaps
+  }
+
+  /** The queue holds all entries for the reader from its first one up to the position. */
+  private addGapsOfQueue(source: number): void {
+    let end: number | undefined
+    for (let index = this.head; index < this.queue.length; index++) {
+      const { entry } = this.queue[index] as Queued<M>
+      if (entry.source !== source) continue
+      this.addGap(source, end ?? entry.offset, entry.offset)
+      end = entry.offset + 1
+    }
+    if (end !== undefined) this.addGap(source, end, this.positions[source] as number)
+  }
+
+  private removeGaps(source: number, upTo = Number.POSITIVE_INFINITY): void {
+    const { gapsBySource } = this
+    const gaps = gapsBySource?.[source]
+    if (gapsBySource === undefined || gaps === undefined) return
+    gapsBySource[source] = this.log.gaps.removeUpTo(gaps, upTo)
+    if (gapsBySource.every((left) => left === undefined)) this.gapsBySource = undefined
+  }
+
+  /** Moves the position forward to the offset, or to the end of the gap that the offset is in. */
+  private moveTo(source: number, offset: number): void {
+    this.positions[source] = Math.max(this.positions[source] as number, offset)
+    this.skipGaps(source)
+  }
+
+  private skipGaps(source: number): void {
+    const gaps = this.gapsBySource?.[source]
+    if (gaps === undefined) return
+    const position = offsetAfterGaps(gaps, this.positions[source] as number)
+    this.positions[source] = position
+    this.removeGaps(source, position)
+  }
+
   private goLiveIfCaughtUp(source: number): void {
     if (this.isBehind(source)) return
     this.missedEnds[source] = live
+    this.removeGaps(source)
     this.positions[source] = Math.max(this.positions[source] as number, this.log.dispatched(source))
     if (this.firstLagging() !== nowhere) return
     // What was counted and did not come is gone, or not wanted any more.
@@ -430,6 +494,12 @@ export class LogFeed<M> implements ReplayRider {
     return this.positions[source] as number
   }
 
+  wantedEnd(source: number, horizon: number): number {
+    const gaps = this.gapsBySource?.[source]
+    const end = this.missedEnds[source] as number
+    return gaps === undefined ? end : Math.min(end, gapStartAt(gaps, horizon))
+  }
+
   skipped(count: number): void {
     if (count === 0) return
     if (this.isCounted) this.isTrimmed = true
@@ -437,7 +507,7 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   replayed(source: number, until: number): boolean {
-    this.positions[source] = Math.max(this.positions[source] as number, until)
+    this.moveTo(source, until)
     this.goLiveIfCaughtUp(source)
     if (!this.isLive(source)) return true
     this.replaying = nowhere

@@ -3,7 +3,8 @@
  * their messages and a few passes over the log, not a pass each.
  *
  * It goes like a lift: up from the lowest position that a feed waits at, a piece a tick, taking along whoever waits on the way; then
- * from the lowest again.
+ * from the lowest again. A piece ends with the last entry that the feeds near its beginning have missed, so a feed with a sparse backlog
+ * reads little more than its own entries.
  *
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
@@ -12,6 +13,7 @@ import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Pace } from "@effectmq/runtime/memory/Pace"
 import type { Arrivals } from "./Arrivals.js"
+import { gapOffsetsMin } from "./BacklogGaps.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
@@ -23,6 +25,8 @@ export interface ReplayRider {
   readonly crowdMember?: Subscriber | undefined
   /** The next offset it wants. */
   position(source: number): number
+  /** Where it can stop reading, if the read must cover all that it wants before `horizon`. That may be past the horizon. */
+  wantedEnd(source: number, horizon: number): number
   /** Retention took so many offsets before they were read. */
   skipped(count: number): void
   /** It has got everything before `until`; answers whether it goes on. */
@@ -36,7 +40,8 @@ export interface ReplaySource {
     bytesMax: number,
     wants: (topic: string) => boolean,
     callback: (entries: ReadonlyArray<LogEntry>, nextOffset: number, lostCount: number) => void,
-    isSearched: boolean
+    isSearched: boolean,
+    endOf: () => number
   ): void
   /** Whether somebody who is aboard may want messages of the topic. */
   wants(topic: string): boolean
@@ -48,6 +53,10 @@ export interface ReplaySource {
 
 /** Bytes of log that are read and given out in one tick. */
 const pieceBytesMax = 256 * 1024
+/** A piece with fewer offsets is short. It is read without the index, and connecting clients hardly notice it. */
+const longOffsetsMin = 1024
+/** A guess, from which the bytes to read for a short piece follow. If it is too low, the next read has the full size. */
+const recordBytes = 256
 /** Where at least one in so many messages is wanted, looking for them in the index costs more than reading them all. */
 const denseEvery = 8
 /** With so many riders each message of a dense piece may be a write to another socket: pieces are smaller then. */
@@ -60,10 +69,12 @@ const crowdDeliveriesMax = 20_000
 export class LogReplay {
   private readonly riders = new Set<ReplayRider>()
   private moving = false
-  /** Where the last piece ended. */
+  /** The next piece begins here or later, unless no rider waits there. */
   private reached = 0
+  /** The last read ended before its riders had all that they wanted of it. */
+  private wasCut = false
   private isDense = false
-  /** `arrivals.count` as the last piece was planned. */
+  /** `arrivals.count` when the replay last had the choice to rest. */
   private arrivedCount = 0
   private membersAboard: ReadonlyArray<Subscriber> | undefined = undefined
 
@@ -77,7 +88,7 @@ export class LogReplay {
 
   join(rider: ReplayRider): void {
     this.riders.add(rider)
-    this.move()
+    this.move(true)
   }
 
   leave(rider: ReplayRider): void {
@@ -102,14 +113,15 @@ export class LogReplay {
     return room < 0
   }
 
-  private move(): void {
+  /** A fleet that is connecting goes before long pieces, and before each pass, which its members then share. */
+  private move(mayRest: boolean): void {
     if (this.moving || this.riders.size === 0) return
     this.moving = true
     const { arrivals } = this
     const next = () => this.intake.run(() => this.nextPiece())
-    if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(next)
+    if (mayRest && arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(next)
     else inTurnWithRoom("messaging.log-replay", next, this.time)
-    this.arrivedCount = arrivals?.count ?? 0
+    if (mayRest) this.arrivedCount = arrivals?.count ?? 0
   }
 
   private nextPiece(): void {
@@ -120,10 +132,15 @@ export class LogReplay {
       return
     }
     for (const rider of riders) rider.isAboard = rider.position(source) >= from
+    // Each piece visits all riders, so more riders make it worth reading further.
+    const horizon = from + gapOffsetsMin + riders.size
+    let end = this.wantedEnd(from, horizon)
+    const isLong = end - from >= longOffsetsMin
+    const bytesMax = this.isDense && riders.size >= ridersMany ? crowdedBytesMax : pieceBytesMax
     log.read(
       source,
       from,
-      this.isDense && riders.size >= ridersMany ? crowdedBytesMax : pieceBytesMax,
+      isLong || this.wasCut ? bytesMax : Math.min(bytesMax, (Math.max(end, horizon) - from) * recordBytes),
       (topic) => log.wants(topic),
       (entries, nextOffset, lostCount) => {
         const crowdedCount = log.crowdedCount?.(entries) ?? 0
@@ -134,19 +151,33 @@ export class LogReplay {
         for (const { message } of entries) this.intake.take(message.sizeBytes)
         log.giveOut(entries)
         this.membersAboard = undefined
-        this.reached = Math.max(from, nextOffset)
-        this.isDense = entries.length * denseEvery >= this.reached - from
+        const until = Math.max(from, nextOffset)
+        this.wasCut = until < end
+        this.isDense = entries.length * denseEvery >= until - from
         for (const rider of [...riders]) {
           if (!rider.isAboard) continue
           rider.isAboard = false
-          if (!rider.replayed(source, this.reached)) riders.delete(rider)
+          if (!rider.replayed(source, until)) riders.delete(rider)
         }
-        if (isReadAgain) this.reached = from
+        this.reached = isReadAgain ? from : this.wasCut ? until : Math.max(until, horizon)
         this.moving = false
-        this.move()
+        const isPassOver = (this.nextStop() ?? 0) < this.reached
+        this.move(isLong || this.wasCut || isReadAgain || isPassOver)
       },
-      !this.isDense
+      isLong && !this.isDense,
+      // Riders may have missed more in the meantime. They could never catch up with a busy log if that were left to the next piece.
+      () => (end = this.wantedEnd(from, horizon))
     )
+  }
+
+  /** The end of the piece that serves the riders which wait before the horizon. */
+  private wantedEnd(from: number, horizon: number): number {
+    const { source } = this
+    let end = from
+    for (const rider of this.riders) {
+      if (rider.isAboard && rider.position(source) < horizon) end = Math.max(end, rider.wantedEnd(source, horizon))
+    }
+    return end
   }
 
   /** The lowest position that is not behind where it is now; without one, the lowest of all. */

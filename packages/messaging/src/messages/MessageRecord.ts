@@ -125,13 +125,15 @@ export const keyToTopic = (key: Uint8Array): string => Buffer.from(key.buffer, k
 
 /**
  * Reads the messages of one batch, in order; payloads are ranges of `batch`. `wants` passes over records by key before they
- * are decoded; `removed` is told the keys of records without a value, and when they were removed.
+ * are decoded; `removed` is told the keys of records without a value, and when they were removed. With `range`, only the records from
+ * its `start` up to its `end` are decoded.
  */
 export const readMessages = (
   batch: Uint8Array,
   wants: ((key: string) => boolean) | undefined,
   visit: (message: Message, offset: number, key: string) => void,
-  removed?: (key: string, atMs: number) => void
+  removed?: (key: string, atMs: number) => void,
+  range?: { readonly start: number; readonly end: number }
 ): void => {
   const cursor = new RecordCursor(batch)
   const { bytes } = cursor
@@ -140,6 +142,8 @@ export const readMessages = (
   let key = ""
   let last: Message | undefined
   while (cursor.next()) {
+    if (range !== undefined && cursor.offset < range.start) continue
+    if (range !== undefined && cursor.offset >= range.end) return
     const keyEnd = Math.max(cursor.keyStart, cursor.keyEnd)
     if (!keys.repeats(cursor.keyStart, keyEnd)) key = bytes.toString("utf8", cursor.keyStart, keyEnd)
     if (wants !== undefined && !wants(key)) continue

@@ -48,7 +48,7 @@ export class DurableGroups {
   remove(group: SharedGroup): void {
     this.groups.delete(group)
     if (group.feed === undefined) return
-    group.feed.detach()
+    group.feed.close()
     group.feed = undefined
     this.space.log.release(group)
     this.space.groupStore.retire(group, this.space.log.ends())

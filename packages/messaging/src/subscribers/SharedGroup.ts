@@ -46,7 +46,7 @@ export interface GroupFeed {
   /** Everything before it has been given. */
   safePosition(source: number): number
   pump(): void
-  detach(): void
+  close(): void
 }
 
 /** Takes the messages that the members in this shard group cannot take. */

@@ -1,6 +1,7 @@
 /**
  * A tenant's space over manual shards, and a subscriber that writes down what it gets.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { Holder } from "@effectmq/messaging/subscribers/GroupSnapshot"
 import { type BroadcastLimits, defaultBroadcastLimits } from "../../src/limits/BufferLimits.js"
 import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
@@ -10,7 +11,7 @@ import type { LogFeed } from "../../src/log/LogFeed.js"
 import { Message, type QoS } from "@effectmq/messaging/messages/Message"
 import type { FeedQueues } from "../../src/log/LogFeed.js"
 import { MessageLog } from "../../src/log/MessageLog.js"
-import type { Acknowledger } from "@effectmq/messaging/routing/Publish"
+import type { Acknowledger, PendingPublish } from "@effectmq/messaging/routing/Publish"
 import { Retained } from "../../src/retained/Retained.js"
 import type { SharedStrategy } from "../../src/subscribers/SharedGroup.js"
 import { Streams } from "../../src/bound/Streams.js"
@@ -51,6 +52,7 @@ export interface WorldOptions {
   readonly strategy?: SharedStrategy
   readonly random?: () => number
   readonly shards?: Shards
+  readonly budget?: Budget
 }
 
 export class World {
@@ -68,7 +70,8 @@ export class World {
   ) {
     const routes = new RouteTable(shards.log.length)
     const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
-    const log = new MessageLog(shards.log, this.time, run, (publish) => this.space.committed(publish))
+    const committed = (publish: PendingPublish) => this.space.committed(publish)
+    const log = new MessageLog(shards.log, this.time, run, committed, undefined, undefined, options.budget)
     this.space = new TenantSpace(
       {
         tenant: "default",
@@ -224,7 +227,7 @@ export class TestSubscriber implements Subscriber {
     return this
   }
 
-  /** Reads from the log, from the positions on (or from its end). */
+  /** Reads from the log, from the positions on (or from its end). An offline subscriber does not attach its feed. */
   follow(positions: ReadonlyArray<number> = this.world.space.log.ends()): this {
     const subscriber = this
     this.feed = this.world.space.createFeed<Match>(
@@ -237,7 +240,7 @@ export class TestSubscriber implements Subscriber {
       },
       positions
     )
-    this.feed.attach()
+    if (this.online) this.feed.attach()
     return this
   }
 }

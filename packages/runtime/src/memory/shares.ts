@@ -85,6 +85,8 @@ export const shares = {
   feeds: { usual: 1 / 4, short: 1 / 32 },
   /** What one feed may still queue when all feeds together are full. */
   crowdedFeed: { short: 0 },
+  /** Where the backlogs of feeds are in the log. Without room, a feed also reads the messages between its own. */
+  backlogGaps: { usual: 1 / 8, short: 1 / 32 },
   inflight: { usual: 1 / 4, short: 0 },
   smallInflight: { short: 1 / 4 },
   offlineInflight: { usual: 1 / 8, short: 0 },

@@ -27,6 +27,8 @@ export class ManualShard implements Shard {
   private committed = 0
   /** Asked for so far. */
   reads = 0
+  /** The records that reads have returned, or have searched for a key. */
+  recordsRead = 0
   /** Reads wait for `completeReads`. */
   slowReads = false
   /** Whoever appends should slow down. */
@@ -127,6 +129,7 @@ export class ManualShard implements Shard {
       if (batchEndOffset(batch) <= fromOffset) continue
       if (bytes > 0 && bytes + batch.length > options.bytesMax) break
       nextOffset = batchEndOffset(batch)
+      this.recordsRead += batchLastOffsetDelta(batch) + 1
       let wanted = options.keyFilter === undefined
       if (!wanted) forEachRecord(batch, (record) => void (wanted ||= options.keyFilter?.(record.key as Buffer) === true))
       if (!wanted) continue

@@ -306,12 +306,12 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   /** One of the two groups ends. */
   end(): void {
     this.release()
-    this.feed.detach()
+    this.feed.close()
     this.log.release(this)
   }
 
   private begin(positions: ReadonlyArray<number>): void {
-    this.feed.detach()
+    this.feed.close()
     for (const source of this.sources) {
       source.builder.clear()
       source.offsets = []
