@@ -85,6 +85,26 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric, logs }: DynamicWor
       expect(await nackAll(5)).toBe(2)
     })
 
+    shows("amqp.consumerTimeoutMs", "connected consumers time out, unless their queue has a longer timeout", async () => {
+      const channel = await (await connect()).createConfirmChannel()
+      const cancelled: Array<string> = []
+      const consume = async (name: string, given: object) => {
+        const { queue } = await channel.assertQueue(unique(), { arguments: given })
+        await channel.consume(queue, (message) => message === null && cancelled.push(name))
+        return queue
+      }
+      const queues = [
+        await consume("patient", { "x-consumer-timeout": 3_600_000 }),
+        await consume("classic", {}),
+        await consume("quorum", { "x-queue-type": "quorum" })
+      ]
+      await set("amqp.consumerTimeoutMs", 50)
+      for (const queue of queues) channel.sendToQueue(queue, Buffer.from("job"))
+      await until(() => cancelled.length >= 2, "the consumers are cancelled")
+      await unset("amqp.consumerTimeoutMs")
+      expect(cancelled.toSorted()).toEqual(["classic", "quorum"])
+    })
+
     shows(["amqp.product", "amqp.version"], "the next client is told", async () => {
       const told = async () => {
         const { product, version } = (await connect()).connection.serverProperties

@@ -43,6 +43,8 @@ export interface AmqpOptions {
   readonly external?: boolean | undefined
   /** Every return of a message counts towards the delivery limit, not only a failure such as basic.reject. */
   readonly nackCounts?: boolean | undefined
+  /** The default consumer timeout of classic and quorum queues; 0 is no limit. Absent: only quorum queues have one. */
+  readonly consumerTimeoutMs?: number | undefined
   /** Where a cluster puts new queues; `balanced` where it is missing. */
   readonly queueLocator?: "balanced" | "client-local" | "home" | undefined
   /** Whether the virtual host `/` has the exchange `amq.rabbitmq.event`. It is read once, at the start. */

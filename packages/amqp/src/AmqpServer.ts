@@ -138,6 +138,7 @@ const make = (given: AmqpServerOptions) =>
       run: runFork,
       random: Math.random,
       limits: () => options.current,
+      consumerTimeoutMs: () => options.current.consumerTimeoutMs,
       authorizer: ports.authorizer
     }
     const repliesByName: ConnectionContext["repliesByName"] = new Map()
@@ -155,6 +156,12 @@ const make = (given: AmqpServerOptions) =>
       locator: () => options.current.queueLocator ?? "balanced",
       reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
     })
+    const stopTimeouts = options
+      .map(({ consumerTimeoutMs }) => consumerTimeoutMs)
+      .onChange(() => {
+        for (const [, host] of [...hosts.all(), ...hosts.mirrors()]) host.reconfigureQueues()
+      })
+    yield* Effect.addFinalizer(() => Effect.sync(stopTimeouts))
     yield* budget.tenants.count((add) => hosts.forEachStoredQueue((queue, tenant) => add(tenant, queue.memoryBytes ?? 0)))
     yield* eventSource?.attach(hosts) ?? Effect.void
     const homes = { of: hosts.home }

@@ -39,7 +39,7 @@ export interface QueuesService {
   /** Lets the consumers of other nodes keep their deliveries when the queues get a new owner. */
   readonly adoption?: { wait(gate: AdoptionLease): void; readonly whenSettled: Queue["whenSettled"] } | undefined
   /** @throws AmqpError where an argument makes no sense */
-  declaration(definition: QueueDefinition, policy: Policy | undefined): QueueDeclaration
+  declaration(definition: QueueDefinition, policy: Policy | undefined, brokerTimeoutMs?: number): QueueDeclaration
   /** @throws AmqpError where something else has the name, so that there can be no such queue */
   check?(tenant: string, declaration: QueueDeclaration): void
   /** That which a stream of this name has, or would have. */
@@ -55,7 +55,8 @@ export interface QueuesService {
 
 export class Queues extends Context.Service<Queues, QueuesService>()("@effectmq/amqp/Queues") {}
 
-const declaration: QueuesService["declaration"] = (definition, policy) => declarationOf(definition, policy?.definition)
+const declaration: QueuesService["declaration"] = (definition, policy, brokerTimeoutMs) =>
+  declarationOf(definition, policy?.definition, brokerTimeoutMs)
 
 export const layerMemory: Layer.Layer<Queues> = Layer.effect(
   Queues,
@@ -126,7 +127,7 @@ const ofGroup = (
       adoption: { wait: (gate) => queues.awaitAdoption(gate), whenSettled: (callback) => queues.whenSettled(callback) },
       prepare: (tenant, queue) => queues.prepare(tenant, queue),
       discard: (tenant, queue) => queues.discard(tenant, queue),
-      declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
+      declaration: (definition, ...rest) => withEngine(engines, definition, declaration(definition, ...rest)),
       check: (tenant, { kind, name, settings }) => {
         if (kind === "stream") streams?.check(tenant, name, settings)
       },
@@ -146,7 +147,7 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
         (group) => ofGroup(options, pressure, group),
         (groups) => ({
           pressure,
-          declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
+          declaration: (definition, ...rest) => withEngine(engines, definition, declaration(definition, ...rest)),
           check: (tenant, declared) => groups.all()[0]?.check?.(tenant, declared),
           open: (tenant, declared, host) => Effect.flatMap(firstOf(groups), (first) => first.open(tenant, declared, host))
         })

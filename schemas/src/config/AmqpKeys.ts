@@ -2,7 +2,7 @@
  * Keys of AMQP: listeners, who the broker says it is, and what a client may ask for. In brackets: RabbitMQ's own name of a setting.
  */
 import { rabbitProfile } from "../RabbitProfile.js"
-import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
+import { flag, integer, oneOf, optionalInteger, optionalText, port, text } from "./Key.js"
 import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
@@ -115,6 +115,12 @@ export const amqpKeys = {
   "amqp.queues.nackCountsAsFailure": flag({
     fallback: rabbitProfile.countsEveryReturn,
     doc: "Whether `basic.nack` with `requeue`, and every other return of a message by its consumer, counts towards the delivery limit of a quorum queue, as in RabbitMQ 4.2. If false, only failures count."
+  }),
+  "amqp.consumerTimeoutMs": optionalInteger({
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "ms",
+    doc: "How long a consumer of a classic or quorum queue may leave a message unacknowledged, unless the consumer, the queue or a policy has its own timeout [consumer_timeout]. 0 means no limit. If this key is not set, quorum queues allow 30 minutes, and classic queues have no limit. A change applies to later deliveries."
   }),
   "amqp.consumersPerConnectionMax": integer({
     fallback: 20_000,

@@ -71,6 +71,12 @@ export const integer = (words: Words<number> & { readonly min: number; readonly 
   return parse === undefined ? plain : { ...plain, spelled: (value) => (typeof value === "string" ? parse(value.trim()) : value) }
 }
 
+/** A whole number that may be absent. */
+export const optionalInteger = (words: Omit<Parameters<typeof integer>[0], "fallback">): Key<number | undefined> => {
+  const required = integer({ ...words, fallback: words.min })
+  return { ...required, schema: Schema.UndefinedOr(required.schema), fallback: undefined }
+}
+
 /** Any number within bounds. */
 export const decimal = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> =>
   key(

@@ -349,6 +349,11 @@ export class VirtualHost implements QueueHost {
     }
   }
 
+  /** Derives the settings of all queues again, after a default of the broker has changed. */
+  reconfigureQueues(): void {
+    this.policyPass.run(() => {})
+  }
+
   private applyPolicy(change: DefinitionChange["change"], policy: Policy, done: Done): void {
     const at = this.policies.findIndex((one) => isSamePolicy(one, policy))
     if (at >= 0) this.policies.splice(at, 1)

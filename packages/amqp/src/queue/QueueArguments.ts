@@ -69,7 +69,7 @@ const argumentByKey: Readonly<Record<string, Argument>> = {
   "max-priority": { kinds: queues, read: whole(0, 255) },
   "single-active-consumer": { kinds: queues, read: truth },
   "delivery-limit": { kinds: ["quorum"], read: whole(-1) },
-  // Clients of RabbitMQ 3.12 and later give it to classic queues too. Those have no timeout here.
+  // Clients of RabbitMQ 3.12 and later give it to classic queues too. There it counts only if the broker has a consumer timeout.
   "consumer-timeout": { kinds: queues, read: whole(0) },
   "delayed-retry-type": { kinds: ["quorum"], read: oneOf("disabled", "all", "failed", "returned") },
   "delayed-retry-min": { kinds: ["quorum"], read: whole(1, durationMsMax) },
@@ -146,7 +146,12 @@ const kindOf = (name: string, fields: FieldTable): QueueKind => {
   return (kind as QueueKind | undefined) ?? refuse(`invalid arg 'x-queue-type' for queue '${name}': ${String(field.value)}`)
 }
 
-const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSettings => {
+const consumerTimeoutOf = (kind: QueueKind, ownMs: number | undefined, brokerMs: number | undefined): number | undefined => {
+  if (kind === "stream" || (kind === "classic" && brokerMs === undefined)) return undefined
+  return ownMs ?? (brokerMs === 0 ? undefined : (brokerMs ?? rabbitProfile.consumerTimeoutMs))
+}
+
+const settingsOf = (kind: QueueKind, values: Values, policy: Values, brokerTimeoutMs: number | undefined): QueueSettings => {
   const number = (key: string): number | undefined => {
     const said = [values.get(key), policy.get(key)].filter((value) => typeof value === "number")
     return said.length === 0 ? undefined : said.reduce(stricter)
@@ -174,7 +179,7 @@ const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSetti
       retryAfter === undefined || retryAfter === "disabled" || retryMinMs === undefined
         ? undefined
         : { after: retryAfter, minMs: retryMinMs, maxMs: number("delayed-retry-max") ?? durationMsMax },
-    consumerTimeoutMs: isQuorum ? (number("consumer-timeout") ?? rabbitProfile.consumerTimeoutMs) : undefined,
+    consumerTimeoutMs: consumerTimeoutOf(kind, number("consumer-timeout"), brokerTimeoutMs),
     ageMaxMs: number("max-age"),
     segmentBytes: number("stream-max-segment-size-bytes"),
     recoversLeftovers: (values.get("effectmq-recover") ?? policy.get("effectmq-recover")) as boolean | undefined,
@@ -183,10 +188,17 @@ const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSetti
 }
 
 /** Queues that share their arguments and their policy share their settings too. */
-const settingsByArguments = new WeakMap<FieldTable, WeakMap<FieldTable, QueueSettings>>()
+const settingsByArguments = new WeakMap<
+  FieldTable,
+  WeakMap<FieldTable, { readonly settings: QueueSettings; readonly brokerTimeoutMs: number | undefined }>
+>()
 
-/** How a queue with these arguments behaves under a policy. @throws AmqpError 406 where they make no sense */
-export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = emptyTable): QueueDeclaration => {
+/** How a queue with these arguments behaves under a policy and the broker's consumer timeout. @throws AmqpError 406 where they make no sense */
+export const declarationOf = (
+  queue: QueueArgumentsOf,
+  policy: FieldTable = emptyTable,
+  brokerTimeoutMs?: number
+): QueueDeclaration => {
   const { name, durable, autoDelete } = queue
   const kind = kindOf(name, queue.arguments)
   if (kind !== "classic") {
@@ -194,7 +206,8 @@ export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = empt
     if (autoDelete) refuse(`invalid property 'auto-delete' for queue '${name}'`)
   }
   const known = settingsByArguments.get(queue.arguments)?.get(policy)
-  if (known !== undefined) return { name, kind, durable, autoDelete, settings: known }
+  if (known !== undefined && known.brokerTimeoutMs === brokerTimeoutMs)
+    return { name, kind, durable, autoDelete, settings: known.settings }
   const values = readArguments(name, kind, queue.arguments)
   if (values.has("dead-letter-routing-key") && !values.has("dead-letter-exchange")) {
     refuse(`invalid arg 'x-dead-letter-routing-key' for queue '${name}': there is no x-dead-letter-exchange`)
@@ -202,10 +215,10 @@ export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = empt
   if (kind === "quorum" && values.get("overflow") === "reject-publish-dlx") {
     refuse(`invalid arg 'x-overflow' with value 'reject-publish-dlx' for queue '${name}'`)
   }
-  const settings = settingsOf(kind, values, readPolicy(kind, policy))
+  const settings = settingsOf(kind, values, readPolicy(kind, policy), brokerTimeoutMs)
   if (isSharedTable(queue.arguments)) {
     const byPolicy = settingsByArguments.get(queue.arguments) ?? new WeakMap()
-    settingsByArguments.set(queue.arguments, byPolicy.set(policy, settings))
+    settingsByArguments.set(queue.arguments, byPolicy.set(policy, { settings, brokerTimeoutMs }))
   }
   return { name, kind, durable, autoDelete, settings }
 }

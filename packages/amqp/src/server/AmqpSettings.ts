@@ -27,6 +27,7 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   waitingEventsMax: settings["amqp.events.waitingMax"],
   transientQueuesMax: settings["amqp.transientQueuesMax"],
   argumentBytesMax: settings["amqp.argumentBytesMax"],
+  consumerTimeoutMs: settings["amqp.consumerTimeoutMs"],
   nackCounts: settings["amqp.queues.nackCountsAsFailure"],
   queueLocator: settings["amqp.queues.locator"],
   anonymous: settings["amqp.anonymous"],
