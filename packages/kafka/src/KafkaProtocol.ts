@@ -2,10 +2,11 @@
  * Kafka's registration with a node: listeners, settings, clients and admin resources.
  */
 import { define } from "@effectmq/admin/Protocol"
-import { protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
+import { tlsOptions } from "@effectmq/admin/protocols/ListenerSettings"
+import { portListeners, protocolLimits, protocolListeners, type WantedPort } from "@effectmq/admin/protocols/ProtocolListeners"
 import { clashes, configuredNow, ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
-import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -23,6 +24,28 @@ const limits = (settings: Settings) => {
   return protocolLimits(settings, Math.max(settings["kafka.fetchBytesMax"], Math.ceil(otherBytesMax / 2)))
 }
 
+/** The default listeners, and then those of `kafka.listeners`. */
+const listenersOf = (atStart: Resolved, open: boolean) => {
+  const { settings } = atStart
+  const named = settings["kafka.listeners"].map(({ host, name, port, tls }) => {
+    const wanted: WantedPort = {
+      host,
+      port,
+      hostSetting: `the host of ${name} in kafka.listeners`,
+      portSetting: `the port of ${name} in kafka.listeners`,
+      tls: tls === true ? tlsOptions("kafka", settings) : undefined,
+      ifUnavailable: "fail"
+    }
+    return Result.map(portListeners("kafka", wanted, settings, open, limits(settings)), (all) =>
+      all.map((listener) => ({ ...listener, name: name.toLowerCase() }))
+    )
+  })
+  return Result.map(
+    Result.all([protocolListeners("kafka", atStart, open, limits(settings)), ...named]),
+    (all): ReadonlyArray<KafkaServer.KafkaListener> => all.flat()
+  )
+}
+
 const judgeOf =
   (settings: ServerSettingsService): JudgeSetting =>
   (stored, key, value) =>
@@ -33,7 +56,7 @@ const judgeOf =
 export const registration = define({
   name: "kafka",
   title: "Kafka",
-  listeners: (atStart, open) => protocolListeners("kafka", atStart, open, limits(atStart.settings)),
+  listeners: listenersOf,
   limits,
   memoryBytes: (settings) =>
     Math.max(

@@ -18,6 +18,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import { finishBeforeStop } from "@effectmq/network/clients/finishBeforeStop"
+import type { ConnectionAcceptor } from "@effectmq/network/connections/Connection"
 import type { ListenError } from "@effectmq/network/listeners/ListenError"
 import type { BoundListener } from "@effectmq/network/listeners/Listener"
 import type { IfUnavailable } from "@effectmq/network/clients/ListenWhereFree"
@@ -54,7 +55,11 @@ import * as TopicMaker from "./topics/TopicMaker.js"
 import * as Topics from "./topics/Topics.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
-export type KafkaListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
+export type KafkaListener = (TcpListenOptions | TlsListenOptions) & {
+  readonly ifUnavailable?: IfUnavailable
+  /** Clients of a named listener are given the addresses of the listeners with this name, on all nodes. */
+  readonly name?: string | undefined
+}
 
 export interface KafkaServerOptions {
   readonly listeners: ReadonlyArray<KafkaListener>
@@ -160,8 +165,10 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     }
     const listeners: Array<BoundListener> = []
     for (const listener of listening) {
-      const bound = yield* listenForClients(network, listener, (connection) => new KafkaConnection(connection, context), "Kafka")
-      if (bound !== undefined) listeners.push(bound)
+      const { name } = listener
+      const accept: ConnectionAcceptor = (connection) => new KafkaConnection(connection, context, name)
+      const bound = yield* listenForClients(network, listener, accept, "Kafka")
+      if (bound !== undefined) listeners.push({ ...bound, name })
     }
     yield* advertise(listeners)
     yield* FixedPlacement.start(options.current.nodeId)

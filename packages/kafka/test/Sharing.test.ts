@@ -30,6 +30,64 @@ const partitionsOf = async (client: TestClient, name: string): Promise<ReadonlyA
   (await client.call("Metadata", 9, { topics: [{ name }] })).topics[0].partitions
 
 describe("a node among others", () => {
+  it("gives a client only the addresses of its own listener", async () => {
+    const logs: Array<string> = []
+    world = await KafkaWorld.make({
+      isRegistered: true,
+      onLog: (message) => logs.push(message),
+      listeners: [
+        { kind: "tcp", host: "0.0.0.0", port: 9094, name: "outside" },
+        { kind: "tcp", host: "10.0.0.1", port: 9096, name: "lonely" }
+      ],
+      kafka: { advertised: { host: "node1" }, advertisedByListener: [{ name: "outside", host: "localhost", port: 19092 }] }
+    })
+    const addresses = [
+      ...other.addresses,
+      { listener: "kafka.outside.tcp", host: "localhost", port: 19102 },
+      { listener: "kafka.lonely.tls", host: "other", port: 9096 }
+    ]
+    await world.registerNode({ ...other, addresses })
+    const [inside, outside] = [world.connect(), world.connect({}, 9094)]
+    const lonely = world.connect({ localAddress: "10.0.0.1" }, 9096)
+    const configsOf = async (client: TestClient) => {
+      const resources = [{ resourceType: 4, resourceName: "1", configurationKeys: null }]
+      const { results } = await client.call("DescribeConfigs", 4, { resources })
+      return Object.fromEntries(results[0].configs.map(({ name, value }: Fields) => [name, value]))
+    }
+    const configs = await asked(
+      () => configsOf(outside),
+      (answer) => answer["advertised.listeners"].includes("PLAINTEXT")
+    )
+    expect(configs).toMatchObject({
+      "advertised.listeners": "OUTSIDE://localhost:19092,PLAINTEXT://node1:9092,LONELY://10.0.0.1:9096",
+      "listener.security.protocol.map": "OUTSIDE:PLAINTEXT,PLAINTEXT:PLAINTEXT,LONELY:PLAINTEXT"
+    })
+
+    const textOf = ({ host, port }: Fields) => `${host}:${port}`
+    for (const [client, expected] of [
+      [inside, ["node1:9092", "other:9192"]],
+      [outside, ["localhost:19092", "localhost:19102"]]
+    ] as const) {
+      expect((await client.call("Metadata", 9, { topics: [] })).brokers.map(textOf)).toEqual(expected)
+      expect((await client.call("DescribeCluster", 0, {})).brokers.map(textOf)).toEqual(expected)
+      const coordinator = await asked(
+        () => client.call("FindCoordinator", 3, { key: "group", keyType: 0 }),
+        ({ errorCode }) => errorCode === ErrorCode.none
+      )
+      expect(textOf(coordinator)).toBe(expected[coordinator.nodeId - 1])
+    }
+
+    // The other node has a listener of this name only with TLS.
+    expect((await lonely.call("Metadata", 9, { topics: [] })).brokers.map(textOf)).toEqual(["10.0.0.1:9096"])
+    await world.createTopic("spread", { partitions: 2 })
+    const leadersOf = async (client: TestClient) => (await partitionsOf(client, "spread")).map(({ leaderId }) => leaderId).sort()
+    expect([await leadersOf(outside), await leadersOf(lonely)]).toEqual([
+      [1, 2],
+      [-1, 1]
+    ])
+    expect(logs.filter((line) => line.includes("node 2 has no listener kafka.lonely.tcp"))).toHaveLength(1)
+  })
+
   it("keeps what it holds, tells who leads the rest, and refuses what is theirs", async () => {
     world = await KafkaWorld.make()
     const client = world.connect()

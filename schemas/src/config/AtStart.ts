@@ -90,6 +90,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "the node's ports are opened with it",
     keys: [
       ...ofProtocols(/^(tcp|tls|ws|wss|quic|http|https|prometheus|proxy)\./),
+      "kafka.listeners",
       "kafka.processPortStep",
       "rocketmq.enabled",
       "registry.http.enabled",

@@ -31,6 +31,27 @@ const isWrongAddress = (host: string): boolean =>
     ? !/^(25[0-5]|2[0-4]\d|1?\d?\d)(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}$/.test(host)
     : /[\s/@]/.test(host) || /^[^:]+:\d*$/.test(host)
 
+/** What the entries of `kafka.listeners` lack, each as the end of a sentence that begins with "expected". */
+function* kafkaListenerProblems({ settings }: Resolved): Generator<string> {
+  const listeners = settings["kafka.listeners"]
+  const hasCertificate = settings["kafka.tls.certFile"] !== undefined
+  const defaults = (hasCertificate ? (["kafka.tcp", "kafka.tls"] as const) : (["kafka.tcp"] as const))
+    .filter((name) => settings[`${name}.enabled`])
+    .map((name) => ({ name, host: settings[`${name}.host`], port: settings[`${name}.port`] }))
+  for (const [at, { advertisedHost, host, name, port, tls }] of listeners.entries()) {
+    const earlier = listeners.slice(0, at)
+    if (earlier.some((other) => other.name.toLowerCase() === name.toLowerCase())) yield `the name ${name} only once`
+    if (tls === true && !hasCertificate) yield `kafka.tls.certFile to be set as well, because ${name} uses TLS`
+    if ([host, advertisedHost].some((one) => one !== undefined && isWrongAddress(one)))
+      yield `the hosts of ${name} to be IP addresses or names, without a port or a scheme`
+    if (advertisedHost === "0.0.0.0" || advertisedHost === "::") yield `an advertisedHost of ${name} that clients can connect to`
+    const rival = [...defaults, ...earlier].find(
+      (other) => port !== 0 && other.port === port && (other.host === host || other.host === undefined || host === undefined)
+    )
+    if (rival !== undefined) yield `another port for ${name} than that of ${rival.name}`
+  }
+}
+
 export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<ConfigProblem> => {
   const problems: Array<ConfigProblem> = []
   const refuse = (key: KeyName, expected: string) =>
@@ -100,6 +121,7 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
     refuse("storage.s3.accessKeyId", "to be set together with storage.s3.secretAccessKey")
   }
   for (const [key, other] of sharedPorts({ settings, sources })) refuse(key, `another port than ${other}`)
+  for (const expected of kafkaListenerProblems({ settings, sources })) refuse("kafka.listeners", expected)
   clusterContradictions(settings, refuse)
   authContradictions({ settings, sources }, refuse)
   return problems

@@ -1,7 +1,8 @@
 /**
  * Keys of Kafka: listeners, where clients are told to connect, and the topics that they make. In brackets: Kafka's own name of a setting.
  */
-import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
+import { NamedKafkaListener } from "./NamedKafkaListener.js"
+import { flag, integer, list, oneOf, optionalText, port, text } from "./Key.js"
 import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
@@ -24,7 +25,7 @@ export const kafkaKeys = {
   ...tlsKeys("kafka"),
   ...proxyKeys("kafka"),
   "kafka.advertised.host": optionalText({
-    doc: "Host that the broker advertises to clients [advertised.listeners]. By default, it advertises the address that the client connected to, which is correct unless there is a proxy or a port mapping."
+    doc: "Host that the broker advertises to the clients of `kafka.tcp.port` and `kafka.tls.port` [advertised.listeners]. By default, it advertises the address that the client connected to, which is correct unless there is a proxy or a port mapping."
   }),
   "kafka.advertised.port": advertisedPort(
     "Port that the broker advertises to clients. 0 means the port that the client connected to."
@@ -32,11 +33,17 @@ export const kafkaKeys = {
   "kafka.advertised.tlsPort": advertisedPort(
     "Port that the broker advertises to TLS clients. 0 means the port that the client connected to."
   ),
+  "kafka.listeners": list(NamedKafkaListener, {
+    fallback: [],
+    countMax: 16,
+    expected: 'a list such as [{"name": "outside", "port": 9094, "advertisedHost": "localhost"}]',
+    doc: "Further listeners, each with its own advertised address, for clients in another network [listeners, advertised.listeners]. An entry has `name` and `port`, and optionally `host`, `tls`, `advertisedHost` and `advertisedPort`. Give every broker the same names."
+  }),
   "kafka.processPortStep": integer({
     fallback: 100,
     min: 0,
     max: 10_000,
-    doc: "With `--processes`, each process is a Kafka broker. Its ports, including the advertised ones, are higher than those of the previous process by this amount. With 0, only the first process serves Kafka. If `kafka.advertised.*` or `kafka.proxy.mode` is set, the other processes serve Kafka only if you set this key explicitly."
+    doc: "With `--processes`, each process is a Kafka broker. Its ports, including the advertised ones, are higher than those of the previous process by this amount. With 0, only the first process serves Kafka. If an advertised address or `kafka.proxy.mode` is set, the other processes serve Kafka only if you set this key explicitly."
   }),
   "kafka.autoCreateTopics": flag({
     fallback: true,

@@ -62,6 +62,7 @@ cluster:
   service:
     type: ClusterIP
   # A Service for each node: { type: NodePort, firstNodePort: 30092 } or { type: LoadBalancer, host: "kafka-{id}.example.com" }
+  # Kafka clients inside Kubernetes then get listeners of their own, behind the Service RELEASE-kafka.
   externalKafka: {}
   # Delete: the volumes and secrets go when the cluster is uninstalled.
   deletionPolicy: Retain

@@ -96,7 +96,9 @@ describe("settings", () => {
 
   it("open every listener to IPv6 in a dual-stack cluster", () => {
     const world = running({ ipFamilies: ["IPv4", "IPv6"], tls: { clientsSecret: "tls" } })
-    const hosts = brokerOf(world).args?.filter((flag) => flag.includes(".host=") && !flag.startsWith("node."))
+    const hosts = brokerOf(world).args?.filter(
+      (flag) => flag.includes(".host=") && !flag.includes(".advertised.") && !flag.startsWith("node.")
+    )
     expect(hosts?.filter((flag) => flag.endsWith("=::"))).toHaveLength(13)
     expect(hosts).toHaveLength(13)
     for (const { spec } of world.all("Service")) expect(spec).toMatchObject({ ipFamilyPolicy: "RequireDualStack" })

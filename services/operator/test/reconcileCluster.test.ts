@@ -180,6 +180,29 @@ it("gives each node a load balancer for Kafka, and has it advertise that name", 
   expect(JSON.stringify(world.objects.get("StatefulSet/mq-2"))).toMatch(/kafka\.\S*advertised\S*=kafka-2\.example\.com/)
 })
 
+it.each([
+  ["ClusterIP", [9094, 9095]],
+  ["LoadBalancer", [9092, 9093]]
+] as const)("gives Kafka clients inside Kubernetes their own listeners, with a Service of type %s", (type, targetPorts) => {
+  const externalKafka = { type: "NodePort", firstNodePort: 30092 } as const
+  const world = running({ nodes: { replicas: 3 }, externalKafka, service: { type }, tls: { clientsSecret: "clients" } })
+  const targetsOf = (service: string) => {
+    const { spec } = JSON.parse(JSON.stringify(world.objects.get(`Service/${service}`)))
+    const ports: ReadonlyArray<{ name: string; port: number; targetPort?: number }> = spec.ports
+    return ports.filter(({ name }) => name.startsWith("kafka")).map(({ port, targetPort = port }) => targetPort)
+  }
+  expect(["mq", "mq-kafka", "mq-2-kafka"].map(targetsOf)).toEqual([targetPorts, [9094, 9095], [9092, 9093]])
+  const pod = JSON.stringify(world.objects.get("StatefulSet/mq-2")).replaceAll("\\", "")
+  expect(pod).toMatch(/"name":"inside",[^}]*"port":9094,"tls":false,"advertisedHost":"mq-2-0\.mq-nodes\./)
+  expect(pod).toMatch(/"name":"inside-tls",[^}]*"port":9095,"tls":true,"advertisedHost":"mq-2-0\.mq-nodes\./)
+  expect(pod).toContain("kafka.advertised.port=30094")
+})
+
+it("has a node with Kafka over TLS advertise its name, which a certificate can cover", () => {
+  const world = running({ nodes: { replicas: 1 }, tls: { clientsSecret: "clients" } })
+  expect(JSON.stringify(world.objects.get("StatefulSet/mq-1"))).toContain("kafka.advertised.host=mq-1-0.mq-nodes.")
+})
+
 it("adds RocketMQ's ports where it is turned on, and tells its clients an address that they can reach", () => {
   const rocketMqOf = (config: Record<string, string | boolean>, more: object = {}) => {
     const { objects } = running({ nodes: { replicas: 3 }, config, ...more })

@@ -42,11 +42,13 @@ const schemeByName: Readonly<Record<string, string>> = {
 
 const rowOf = ({ host, name, port }: ListenerAddress, protocols: ReadonlyArray<AnyProtocol>, settings: Settings) => {
   const at = `${host.includes(":") ? `[${host}]` : host}:${port}`
-  const [owner, kind = ""] = name.split(".")
+  const [owner, ...parts] = name.split(".")
+  const kind = parts.pop() ?? ""
+  const ownName = parts.length === 0 ? "" : ` (${parts.join(".")})`
   const protocol = protocols.find((one) => one.name === owner)
   return protocol === undefined || name in names
     ? ([names[name] ?? name, `${schemeByName[name] ?? ""}${at}`] as const)
-    : ([`${protocol.title}${overByKind[kind] ?? ""}`, protocol.url?.(kind, at, settings) ?? at] as const)
+    : ([`${protocol.title}${overByKind[kind] ?? ""}${ownName}`, protocol.url?.(kind, at, settings) ?? at] as const)
 }
 
 const authenticationLine: Readonly<Record<AuthenticationMode, string>> = {

@@ -28,6 +28,8 @@ it.each([
   [[], false],
   [["kafka.advertised.host=localhost"], true],
   [["kafka.advertised.port=19092"], true],
+  [['kafka.listeners=[{"name": "lan", "port": 9094}]'], false],
+  [['kafka.listeners=[{"name": "outside", "port": 9094, "advertisedPort": 19092}]'], true],
   [["kafka.advertised.port=19092", "kafka.processPortStep=100"], false]
 ])("with %j, further Kafka ports may be unreachable: %s", (flags, expected) => {
   const resolved = Result.getOrThrow(resolve({ flags }))

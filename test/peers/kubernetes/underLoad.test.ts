@@ -72,7 +72,15 @@ it("scales back to three, although the operator is killed while it drains", asyn
   await stage.reaches(resource)
   expect(await voters()).toEqual([1, 2, 3])
   expect(await stage.names("persistentvolumeclaims", "mq")).toEqual(["mq-1", "mq-2", "mq-3"])
-  expect(await stage.names("services", "mq")).toEqual(["mq", "mq-1-kafka", "mq-2-kafka", "mq-3-kafka", "mq-http", "mq-nodes"])
+  expect(await stage.names("services", "mq")).toEqual([
+    "mq",
+    "mq-1-kafka",
+    "mq-2-kafka",
+    "mq-3-kafka",
+    "mq-http",
+    "mq-kafka",
+    "mq-nodes"
+  ])
   await load.progress()
 })
 

@@ -37,36 +37,56 @@ export const protocolLimits = (settings: Settings, answerBytesMax: number): List
 
 export type ProtocolListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
 
+/** A port that the settings ask for. */
+export interface WantedPort {
+  /** Undefined: the default addresses. */
+  readonly host: string | undefined
+  readonly port: number
+  /** The settings that errors name. */
+  readonly hostSetting: string
+  readonly portSetting: string
+  readonly tls: TlsListenOptions["tls"] | undefined
+  readonly ifUnavailable: IfUnavailable
+}
+
+/** The listeners of one port. `open`: no authentication is configured. */
+export const portListeners = (
+  protocol: ListenerProtocol,
+  { host: given, hostSetting, ifUnavailable, port, portSetting, tls }: WantedPort,
+  settings: Settings,
+  open: boolean,
+  { outputBytesMax, rate }: ListenerLimits
+): Result.Result<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> => {
+  if (open && given !== undefined && !isLoopback(given))
+    return Result.fail(new OpenBeyondLoopback({ key: hostSetting, host: given }))
+  const host = given ?? (open ? "127.0.0.1" : "0.0.0.0")
+  const common = { host, port, portSetting, outputBytesMax, rate, ifUnavailable, proxyProtocol: proxyOptions(protocol, settings) }
+  const first: ProtocolListener = tls === undefined ? { kind: "tcp", ...common } : { kind: "tls", ...common, tls }
+  return Result.succeed(given === undefined && port !== 0 ? [first, { ...first, host: "::1", ifUnavailable: "ignore" }] : [first])
+}
+
 /** Those of one transport, whose settings begin with `name`. `open`: nobody has configured any authentication. */
 export const transportListeners = <P extends ListenerProtocol>(
   protocol: P,
   name: `${P}.tcp` | `${P}.tls` | "amqp.ws" | "amqp.wss",
   { settings, sources }: Resolved,
   open: boolean,
-  { outputBytesMax, rate }: ListenerLimits
+  limits: ListenerLimits
 ): Result.Result<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> => {
   const isSecure = /\.(tls|wss)$/.test(name)
   const tls = isSecure ? tlsOptions(protocol, settings) : undefined
   if (!settings[`${name}.enabled` as const] || (isSecure && tls === undefined)) return Result.succeed([])
-  const key = `${name}.host` as const
-  const given = settings[key]
-  if (open && given !== undefined && !isLoopback(given)) return Result.fail(new OpenBeyondLoopback({ key, host: given }))
+  const hostSetting = `${name}.host` as const
   const portSetting = `${name}.port` as const
-  const port = settings[portSetting]
-  const at = (host: string, ifUnavailable: IfUnavailable): ProtocolListener => {
-    const common = {
-      host,
-      port,
-      portSetting,
-      outputBytesMax,
-      rate,
-      ifUnavailable,
-      proxyProtocol: proxyOptions(protocol, settings)
-    }
-    return tls === undefined ? { kind: "tcp", ...common } : { kind: "tls", ...common, tls }
+  const wanted: WantedPort = {
+    host: settings[hostSetting],
+    port: settings[portSetting],
+    hostSetting,
+    portSetting,
+    tls,
+    ifUnavailable: sources[portSetting].kind === "default" ? "warn" : "fail"
   }
-  const first = at(given ?? (open ? "127.0.0.1" : "0.0.0.0"), sources[portSetting].kind === "default" ? "warn" : "fail")
-  return Result.succeed(given === undefined && port !== 0 ? [first, at("::1", "ignore")] : [first])
+  return portListeners(protocol, wanted, settings, open, limits)
 }
 
 /** `open`: nobody has configured any authentication. */

@@ -1,10 +1,9 @@
 /**
  * The configs of a broker that tools read and cannot change here: its identity, its listeners and the limits of transactions.
  */
-import { kafkaListener } from "@effectmq/metadata/core/placement/Placement"
-import type { Connection } from "@effectmq/network/connections/Connection"
 import type { Node } from "@effectmq/schemas/metadata/Node"
-import type { BrokerService } from "../cluster/Broker.js"
+import { type BrokerService, type ClientOrigin, listenerOf } from "../cluster/Broker.js"
+import { type ListenerId, listenerIdOf } from "../cluster/listenerAddresses.js"
 import { mechanisms } from "../access/Sasl.js"
 import { configType } from "../configs/ConfigDefinition.js"
 import { type ShownConfig, source } from "../configs/describeConfigs.js"
@@ -13,23 +12,25 @@ export interface BrokerView {
   readonly broker: Pick<BrokerService, "addressFor" | "nodeId" | "options" | "replicationFactor">
   readonly node: Node | undefined
   readonly rack: string | undefined
-  /** The connection of the client that asks. */
-  readonly connection: Connection
+  /** Of the client that asks. */
+  readonly origin: ClientOrigin
   readonly usesSasl: boolean
 }
 
 const inUrl = (host: string) => (host.includes(":") ? `[${host}]` : host)
 
-export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }: BrokerView): ReadonlyArray<ShownConfig> => {
+export const fixedBrokerConfigs = ({ broker, node, origin, rack, usesSasl }: BrokerView): ReadonlyArray<ShownConfig> => {
   const { boolean, int, list, short, string } = configType
   const options = broker.options.current
-  // A listener takes clients with and without SASL, so it is named as this client uses it.
-  const nameOf = (transport: string) => `${usesSasl ? "SASL_" : ""}${transport === "tls" ? "SSL" : "PLAINTEXT"}`
-  const own = nameOf(connection.transport)
-  const addresses = new Map([[own, broker.addressFor(connection)]])
+  // A listener takes clients with and without SASL, so its protocol is shown as this client uses it.
+  const protocolOf = ({ kind }: ListenerId) => `${usesSasl ? "SASL_" : ""}${kind === "tls" ? "SSL" : "PLAINTEXT"}`
+  const nameOf = (id: ListenerId) => id.name?.toUpperCase() ?? protocolOf(id)
+  const ownId = listenerOf(origin)
+  const own = nameOf(ownId)
+  const addresses = new Map([[own, { ...broker.addressFor(origin), id: ownId }]])
   for (const { host, listener, port } of node?.addresses ?? []) {
-    const name = nameOf(listener.slice(kafkaListener.length))
-    if (listener.startsWith(kafkaListener) && name !== own) addresses.set(name, { host, port })
+    const id = listenerIdOf(listener)
+    if (id !== undefined && nameOf(id) !== own) addresses.set(nameOf(id), { host, port, id })
   }
   const advertised = Array.from(addresses, ([name, { host, port }]) => `${name}://${inUrl(host)}:${port}`)
   const replicas = broker.replicationFactor()
@@ -43,13 +44,18 @@ export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }:
       list,
       "The role meta is Kafka's controller."
     ],
-    ["advertised.listeners", advertised, list, "The addresses that are advertised to clients; see kafka.advertised.host."],
-    ["listeners", `${own}://:${connection.localPort}`, list, "The listener that this client has reached."],
+    [
+      "advertised.listeners",
+      advertised,
+      list,
+      "The addresses that are advertised to clients; see kafka.advertised.host and kafka.listeners."
+    ],
+    ["listeners", `${own}://:${origin.connection.localPort}`, list, "The listener that this client has reached."],
     [
       "listener.security.protocol.map",
-      Array.from(addresses.keys(), (name) => `${name}:${name}`),
+      Array.from(addresses, ([name, { id }]) => `${name}:${protocolOf(id)}`),
       string,
-      "Listeners are named after their protocols."
+      "The default listeners are named after their protocols."
     ],
     ["sasl.enabled.mechanisms", mechanisms, list, "The mechanisms for passwords."],
     ["delete.topic.enable", true, boolean, "Topics can always be deleted."],

@@ -63,7 +63,7 @@ export const resourceConfigs = Effect.gen(function* () {
     const rack = admin.image().locationsByNode.get(String(nodeId))?.rack
     const { connection } = session
     const usesSasl = client.principal.user !== undefined && connection.peerCertificate === undefined
-    const fixed = fixedBrokerConfigs({ broker, node, rack, connection, usesSasl })
+    const fixed = fixedBrokerConfigs({ broker, node, rack, origin: session, usesSasl })
     const shownByName = new Map(
       [...showTopicDefaults(options.current), ...showBrokerConfigs(options.current, replicationFactor()), ...fixed].map(
         (config) => [config.name, config]

@@ -47,7 +47,7 @@ export const describeCluster = apiWith(
   Broker,
   ({ endpointType, includeClusterAuthorizedOperations, includeFencedBrokers }, call, { brokers, clusterId, nodeId }) => {
     const isKnown = endpointType === brokerEndpoints
-    const found = brokers(call.session.connection).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
+    const found = brokers(call.session).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
     return {
       errorCode: isKnown ? ErrorCode.none : refusalOf(endpointType),
       errorMessage: isKnown ? null : "only the broker endpoint type is supported",

@@ -109,7 +109,7 @@ export const describeTopicPartitions = apiWith(table, Broker, ({ cursor, respons
         name,
         topicId: client.topics.uuidOf(topic),
         isInternal: false,
-        partitions: leaders(topic, session.connection)
+        partitions: leaders(topic, session)
           .slice(first, Math.max(end, first))
           .map((leader, index) => ({
             partitionIndex: first + index,

@@ -56,7 +56,7 @@ export const electLeaders = apiWith(table, Broker, ({ electionType, topicPartiti
   }
   const elect = ({ partitions, topic: name }: { readonly topic: string; readonly partitions?: ReadonlyArray<number> }) => {
     const topic = client.topics.get(name)
-    const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)
+    const leaders = topic === undefined ? [] : broker.leaders(topic, session)
     // Who asks for all partitions is told only of those that need a leader.
     const told = partitions ?? leaders.flatMap(({ errorCode }, index) => (errorCode === ErrorCode.none ? [] : [index]))
     const partitionResult = told.map((partitionId) => ({

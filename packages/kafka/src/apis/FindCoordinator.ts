@@ -60,7 +60,7 @@ export const findCoordinator = apiWith(table, Broker, ({ coordinatorKeys, key, k
       return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
     } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
     const nodeId = broker.coordinatorOf(client.principal.tenant, key)
-    const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
+    const found = broker.brokers(session).find((one) => one.nodeId === nodeId && !one.isFenced)
     if (found === undefined) {
       const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
       return refused(key, ErrorCode.coordinatorNotAvailable, lost)

@@ -100,7 +100,7 @@ export const metadata = api(
       errorCode: ErrorCode.none,
       name: topic.name,
       topicId: client.topics.uuidOf(topic),
-      partitions: broker.leaders(topic, session.connection).map((leader, partitionIndex) => ({
+      partitions: broker.leaders(topic, session).map((leader, partitionIndex) => ({
         partitionIndex,
         leaderEpoch: client.topics.leaderEpoch(topic, partitionIndex),
         ...leader
@@ -113,7 +113,7 @@ export const metadata = api(
       if (!mayReadView(client)) return missing(offsetsTopic, ErrorCode.topicAuthorizationFailed)
       const slots = viewedSlotsOf(cluster.image())
       const own = { errorCode: ErrorCode.none, leaderId: broker.nodeId, replicaNodes: [broker.nodeId], isrNodes: [broker.nodeId] }
-      const leaders = slots === undefined ? [own] : broker.leaders(slots, session.connection)
+      const leaders = slots === undefined ? [own] : broker.leaders(slots, session)
       const partitions = leaders.map((leader, partitionIndex) => ({ partitionIndex, leaderEpoch: -1, ...leader }))
       return { errorCode: ErrorCode.none, name: offsetsTopic, topicId: viewUuidOf(client), isInternal: true, partitions }
     }
@@ -159,7 +159,7 @@ export const metadata = api(
     const handler: Handler<typeof table> = (request, call) => {
       const { client, session, version } = call
       const rest = {
-        brokers: broker.brokers(session.connection).filter(({ isFenced }) => !isFenced),
+        brokers: broker.brokers(session).filter(({ isFenced }) => !isFenced),
         clusterId: broker.clusterId(),
         // Every node takes what a controller is asked for.
         controllerId: broker.nodeId,

@@ -5,7 +5,7 @@
 import { groupOf, isAlive, isOffline, preferredOwnerOf, usualCopiesOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import { kafkaListener, ownerOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
+import { ownerOf, servesKafka, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Connection } from "@effectmq/network/connections/Connection"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { coordinatorOf } from "./GroupSlots.js"
+import { configuredAddressOf, type ListenerId, listenerKeyOf } from "./listenerAddresses.js"
 import type { KafkaOptions } from "../options/KafkaOptions.js"
 
 export interface BrokerAddress {
@@ -26,6 +27,18 @@ export interface BrokerAddress {
   readonly isFenced: boolean
 }
 
+/** How a client has reached this node. That decides which addresses it is given. */
+export interface ClientOrigin {
+  readonly connection: Connection
+  /** Undefined for the default listeners. */
+  readonly listenerName: string | undefined
+}
+
+export const listenerOf = ({ connection, listenerName }: ClientOrigin): ListenerId => ({
+  name: listenerName,
+  kind: connection.transport
+})
+
 export interface BrokerService {
   readonly options: Live<KafkaOptions>
   readonly nodeId: number
@@ -33,11 +46,11 @@ export interface BrokerService {
   /** The rack of this node, if it is part of a cluster and has one. */
   rack(): string | undefined
   /** Where a client that came this way reaches this node again. */
-  addressFor(connection: Connection): { readonly host: string; readonly port: number }
+  addressFor(origin: ClientOrigin): { readonly host: string; readonly port: number }
   /** Where a client that came this way reaches every node, by rising number; those it cannot reach are left out. */
-  brokers(connection: Connection): ReadonlyArray<BrokerAddress>
+  brokers(origin: ClientOrigin): ReadonlyArray<BrokerAddress>
   /** By partition, as a client that came this way is told. */
-  leaders(topic: Topic, connection: Connection): ReadonlyArray<PartitionLeader>
+  leaders(topic: Topic, origin: ClientOrigin): ReadonlyArray<PartitionLeader>
   /** The replicas of a topic that does not choose. */
   replicationFactor(): number
   /** The node that looks after a group, alive or not; undefined while there is none. */
@@ -95,25 +108,37 @@ export class Broker extends Context.Service<Broker, BrokerService>()("@effectmq/
 export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, Metadata> =>
   Layer.effect(
     Broker,
-    Effect.map(Metadata, (metadata) => {
+    Effect.gen(function* () {
+      const metadata = yield* Metadata
+      const runFork = Effect.runForkWith(yield* Effect.context<never>())
       const { nodeId } = options.current
-      const addressFor: BrokerService["addressFor"] = ({ localAddress, localPort, transport }) => {
-        const { host, port, tlsPort } = options.current.advertised
-        const given = transport === "tls" ? tlsPort : port
-        return { host: host ?? localAddress ?? "127.0.0.1", port: given ?? localPort }
+      const addressFor: BrokerService["addressFor"] = (origin) => {
+        const { host, port } = configuredAddressOf(options.current, listenerOf(origin))
+        return { host: host ?? origin.connection.localAddress ?? "127.0.0.1", port: port ?? origin.connection.localPort }
+      }
+      const reportedGaps = new Set<string>()
+      const reportMissingListener = (otherId: number, listener: string): void => {
+        const gap = `node ${otherId} has no listener ${listener}`
+        if (reportedGaps.has(gap)) return
+        reportedGaps.add(gap)
+        runFork(Effect.logWarning(`${gap}, so the clients of that listener cannot reach its partitions and groups`))
       }
       // Racks change how clients assign partitions, which helps only if they can fetch from followers.
       const shownRackOf: typeof rackOf = options.current.fetchFromFollowers === true ? rackOf : () => undefined
       const own = leaderOf(nodeId)
-      const brokers: BrokerService["brokers"] = (connection) => {
+      const brokers: BrokerService["brokers"] = (origin) => {
         const image = metadata.image()
-        const ownAddress = addressFor(connection)
+        const ownAddress = addressFor(origin)
         const found: Array<BrokerAddress> = [{ nodeId, ...ownAddress, rack: shownRackOf(image, nodeId), isFenced: false }]
         if (!sharesPartitions(image)) return found
-        const listener = `${kafkaListener}${connection.transport}`
+        const listener = listenerKeyOf(listenerOf(origin))
         for (const node of image.nodesById.values()) {
-          const address = node.nodeId === nodeId ? undefined : node.addresses.find((one) => one.listener === listener)
-          if (address === undefined) continue
+          if (node.nodeId === nodeId) continue
+          const address = node.addresses.find((one) => one.listener === listener)
+          if (address === undefined) {
+            if (servesKafka(node)) reportMissingListener(node.nodeId, listener)
+            continue
+          }
           // The processes of one node listen on the same addresses, so the client reaches them all at the host that it came to.
           const host = firstProcessOf(image, node.nodeId) === firstProcessOf(image, nodeId) ? ownAddress.host : address.host
           found.push({
@@ -126,28 +151,29 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         }
         return found.sort((left, right) => left.nodeId - right.nodeId)
       }
-      /** A Metadata request asks for the leaders of one topic after the other. They depend on the connection's transport alone. */
+      /** A Metadata request asks for the leaders of one topic after the other. They depend on the client's listener alone. */
       const leadersByImage = new WeakMap<Image, Map<string, KnownLeaders>>()
-      const leadersFor = (image: Image, connection: Connection): KnownLeaders => {
-        const byTransport = leadersByImage.get(image) ?? new Map<string, KnownLeaders>()
-        const known = byTransport.get(connection.transport)
+      const leadersFor = (image: Image, origin: ClientOrigin): KnownLeaders => {
+        const listener = listenerKeyOf(listenerOf(origin))
+        const byListener = leadersByImage.get(image) ?? new Map<string, KnownLeaders>()
+        const known = byListener.get(listener)
         if (known !== undefined) return known
-        const reached = brokers(connection).flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId]))
+        const reached = brokers(origin).flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId]))
         const leaders: KnownLeaders = { reached, leaderByGroup: new Map() }
-        leadersByImage.set(image, byTransport.set(connection.transport, leaders))
+        leadersByImage.set(image, byListener.set(listener, leaders))
         return leaders
       }
-      return {
+      return Broker.of({
         options,
         nodeId,
         clusterId: () => metadata.image().cluster?.clusterId ?? "",
         rack: () => rackOf(metadata.image(), nodeId),
         addressFor,
         brokers,
-        leaders: (topic, connection) => {
+        leaders: (topic, origin) => {
           const image = metadata.image()
           if (!sharesPartitions(image)) return Array.from({ length: topic.partitions }, () => own)
-          const { leaderByGroup, reached } = leadersFor(image, connection)
+          const { leaderByGroup, reached } = leadersFor(image, origin)
           return Array.from({ length: topic.partitions }, (_, partition) => {
             const groupId = ownerOf(image, topic, partition)
             const leader = leaderByGroup.get(groupId) ?? leaderOfGroup(image, groupOf(image, groupId), reached)
@@ -157,6 +183,6 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         },
         replicationFactor: () => usualCopiesOf(metadata.image()) ?? 1,
         coordinatorOf: (tenant, groupId) => coordinatorOf(metadata.image(), nodeId, tenant, groupId)
-      }
+      })
     })
   )

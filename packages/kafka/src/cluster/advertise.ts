@@ -11,7 +11,8 @@ import type { BoundListener } from "@effectmq/network/listeners/Listener"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import { Broker } from "./Broker.js"
-import type { AdvertisedAddress } from "../options/KafkaOptions.js"
+import { configuredAddressOf, listenerKeyOf } from "./listenerAddresses.js"
+import type { KafkaOptions } from "../options/KafkaOptions.js"
 
 const againMs = 250
 const firstTryMsMax = 2_000
@@ -19,18 +20,19 @@ const firstTryMsMax = 2_000
 const anyAddress = new Set(["0.0.0.0", "::", ""])
 
 /** `rpcAddress`: where other nodes reach this one, and so perhaps clients. */
-export const addressesOf = (
-  listeners: ReadonlyArray<Pick<BoundListener, "kind" | "host" | "port">>,
-  advertised: AdvertisedAddress,
+const addressesOf = (
+  listeners: ReadonlyArray<BoundListener>,
+  options: KafkaOptions,
   rpcAddress: string | undefined
 ): ReadonlyArray<NodeAddress> => {
   const reached = rpcAddress?.slice(0, rpcAddress.lastIndexOf(":")).replace(/^\[|\]$/g, "") ?? "127.0.0.1"
-  return (["tcp", "tls"] as const).flatMap((kind) => {
-    const listener = listeners.find((one) => one.kind === kind)
-    if (listener === undefined) return []
-    const host = advertised.host ?? (anyAddress.has(listener.host) ? reached : listener.host)
-    const port = (kind === "tls" ? advertised.tlsPort : advertised.port) ?? listener.port
-    return [{ listener: `${kafkaListener}${kind}`, host, port }]
+  // A listener may be bound to several addresses, of which the first is advertised.
+  return Array.from(Map.groupBy(listeners, listenerKeyOf), ([key, [listener]]) => {
+    const { host = anyAddress.has(listener.host) ? reached : listener.host, port = listener.port } = configuredAddressOf(
+      options,
+      listener
+    )
+    return { listener: key, host, port }
   })
 }
 
@@ -53,7 +55,7 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
       if (own === undefined) return undefined
       const { fencedAtMs, registeredAtMs, ...node } = own
       const others = own.addresses.filter(({ listener }) => !listener.startsWith(kafkaListener))
-      const addresses = [...others, ...addressesOf(listeners, options.current.advertised, own.rpcAddress)]
+      const addresses = [...others, ...addressesOf(listeners, options.current, own.rpcAddress)]
       return isSame(addresses, own.addresses) ? undefined : { ...node, addresses }
     }
     const tell = Effect.suspend(() => {

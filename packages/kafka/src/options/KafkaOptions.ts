@@ -28,7 +28,10 @@ export interface KafkaOptions {
   /** Of clients that do not name one. */
   readonly tenant: string
   readonly nodeId: number
+  /** Of the default listeners. */
   readonly advertised: AdvertisedAddress
+  /** Of the listeners that have a name. */
+  readonly advertisedByListener?: ReadonlyArray<Omit<AdvertisedAddress, "tlsPort"> & { readonly name: string }> | undefined
   /** Where what belongs to Kafka itself is kept, and topics of Kafka clients where nothing else is said. Default: see `usualEngine`. */
   readonly engine: EngineName
   /** Of topics made by Kafka clients that do not say; undefined: as `engine`. */

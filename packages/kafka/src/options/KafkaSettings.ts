@@ -17,6 +17,11 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
       port: unlessZero(settings["kafka.advertised.port"]),
       tlsPort: unlessZero(settings["kafka.advertised.tlsPort"])
     },
+    advertisedByListener: settings["kafka.listeners"].map(({ advertisedHost, advertisedPort, name }) => ({
+      name: name.toLowerCase(),
+      host: advertisedHost,
+      port: advertisedPort
+    })),
     engine: settings["kafka.topic.engine"],
     topicEngine: settings["kafka.topic.engine"] === "file" ? settings["storage.engine"] : undefined,
     isTierUsual: settings["storage.tier.store"] !== "none" && settings["storage.tier.allTopics"],

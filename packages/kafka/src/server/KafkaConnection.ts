@@ -86,9 +86,10 @@ export class KafkaConnection implements ConnectionHandler {
 
   constructor(
     readonly connection: Connection,
-    readonly context: ServerContext
+    readonly context: ServerContext,
+    listenerName: string | undefined
   ) {
-    this.session = new Session(connection)
+    this.session = new Session(connection, listenerName)
     this.frames = new RequestFrames(context.memory.shareOf(this.session.budget), (length) => this.allows(length))
     connection.setIdleTimeout(context.options.current.idleMs)
   }

@@ -91,7 +91,11 @@ export class Session {
   /** The connection is gone; records may still wait. */
   isClosed = false
 
-  constructor(readonly connection: Connection) {
+  constructor(
+    readonly connection: Connection,
+    /** Undefined for a client of a default listener. */
+    readonly listenerName: string | undefined = undefined
+  ) {
     this.budget = connection.budget
   }
 

@@ -39,6 +39,8 @@ import type { TlsOptions } from "./tls/TlsOptions.js"
 import { defaultWebSocketOptions, type WebSocketOptions } from "./websocket/WebSocketOptions.js"
 
 export interface BoundListener {
+  /** Distinguishes a further listener from the protocol's default one of the same kind. */
+  readonly name?: string | undefined
   readonly kind: TransportKind
   /** Its `kind` is `tls` then, and its port is one of UDP. */
   readonly isQuic?: boolean

@@ -194,7 +194,7 @@ spec:
                     type: { type: string, enum: [ClusterIP, NodePort, LoadBalancer] }
                     annotations: *strings
                 externalKafka:
-                  description: A Service for each node, whose address Kafka clients are told. {id} stands for the node's number.
+                  description: A Service for each node, whose address Kafka clients outside Kubernetes are told. {id} stands for the node's number.
                   type: object
                   required: [type]
                   x-kubernetes-validations:

@@ -78,11 +78,28 @@ const httpListeners: ReadonlyArray<Listener> = [
 /** Probes, the operator and the other nodes call these at the pod's address. */
 export const podHostKeys: ReadonlyArray<string> = ["admin.http.host", "cluster.rpc.host"]
 
+/** With `externalKafka`, the default Kafka listeners advertise the outside addresses, and each gets a twin for clients inside Kubernetes. */
+export interface InsideKafkaListener {
+  /** The port of the default listener, as Services show it. */
+  readonly servicePort: Port
+  readonly podPort: Port
+  readonly host: string
+  readonly tls: boolean
+}
+
+const insideKafkaPorts = [
+  { twinOf: "kafka", name: "kafka-in", port: 9094, tls: false },
+  { twinOf: "kafka-tls", name: "kafka-in-tls", port: 9095, tls: true }
+] as const
+
 export interface BrokerSettings {
   /** The same for all nodes. */
   readonly flags: Flags
   /** The ports of the messaging protocols. */
   readonly clientPorts: ReadonlyArray<Port>
+  readonly insideKafka: ReadonlyArray<InsideKafkaListener>
+  /** Whether the spec sets `kafka.advertised.host` itself. */
+  readonly namesKafkaHost: boolean
   /** The ports of the schema registry and RabbitMQ's HTTP API. */
   readonly httpPorts: ReadonlyArray<Port>
   /** Set if other pods can reach the admin API over TLS, with the certificate in this Secret. */
@@ -131,6 +148,10 @@ const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings =>
       .filter(({ host }) => !isLoopback(setting(host)))
       .map(({ name, port }): Port => ({ name, port: Number(setting(port)), protocol: name === "mqtt-quic" ? "UDP" : "TCP" }))
   const clientPorts = portsOf(clients)
+  const insideKafka = insideKafkaPorts.flatMap(({ name, port, tls, twinOf }): ReadonlyArray<InsideKafkaListener> => {
+    const servicePort = spec.externalKafka && clientPorts.find((one) => one.name === twinOf)
+    return servicePort === undefined ? [] : [{ servicePort, podPort: { name, port, protocol: "TCP" }, host: anyAddress, tls }]
+  })
   // Every node is the whole RocketMQ broker, so clients are sent to the Service, which outlives a pod. With TLS there are two ports and
   // still one setting, so it stays unset and each client is told the pod and port that it reached.
   const [rocketMq, ...more] = clientPorts.filter(({ name }) => name.startsWith("rocketmq"))
@@ -145,6 +166,8 @@ const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings =>
   return {
     flags,
     clientPorts,
+    insideKafka,
+    namesKafkaHost: (flags["kafka.advertised.host"] ?? variableOf("kafka.advertised.host")) !== undefined,
     httpPorts: portsOf(http),
     adminTls,
     stopTimeoutSeconds: Number(setting("cluster.stopTimeoutSeconds"))

@@ -88,7 +88,7 @@ const familiesOf = ({ spec: { ipFamilies } }: ClusterResource) =>
 export const services = (cluster: ClusterResource): ReadonlyArray<KubeObject> => {
   const { annotations, type = "ClusterIP" } = cluster.spec.service ?? {}
   const selector = Names.clusterSelector(cluster)
-  const { clientPorts, httpPorts } = brokerSettings(cluster)
+  const { clientPorts, httpPorts, insideKafka } = brokerSettings(cluster)
   const nodes = {
     ...familiesOf(cluster),
     clusterIP: "None",
@@ -103,10 +103,16 @@ export const services = (cluster: ClusterResource): ReadonlyArray<KubeObject> =>
   const brokers = { ...familiesOf(cluster), selector: { ...selector, [labelNames.serves]: "true" } }
   // A Service of its own, so that a load balancer for clients does not publish the HTTP APIs too.
   const http = manifest(cluster, "Service", Names.httpServiceName(cluster), { spec: { ...brokers, ports: httpPorts } })
+  const insidePorts = insideKafka.map(({ podPort, servicePort }) => ({ ...servicePort, targetPort: podPort.port }))
+  const kafka = manifest(cluster, "Service", Names.insideKafkaServiceName(cluster), { spec: { ...brokers, ports: insidePorts } })
+  // If the Service is published, clients outside Kubernetes bootstrap from it, and need the outside addresses.
+  const ports =
+    type === "ClusterIP" ? clientPorts.map((port) => insidePorts.find(({ name }) => name === port.name) ?? port) : clientPorts
   return [
     manifest(cluster, "Service", Names.nodesName(cluster), { spec: nodes }),
-    manifest(cluster, "Service", cluster.metadata.name, { spec: { ...brokers, type, ports: clientPorts } }, { annotations }),
-    ...(httpPorts.length === 0 ? [] : [http])
+    manifest(cluster, "Service", cluster.metadata.name, { spec: { ...brokers, type, ports } }, { annotations }),
+    ...(httpPorts.length === 0 ? [] : [http]),
+    ...(insidePorts.length === 0 ? [] : [kafka])
   ]
 }
 

@@ -17,6 +17,7 @@ export const nodesName = ({ metadata }: ClusterResource): string => `${metadata.
 export const secretName = ({ metadata }: ClusterResource): string => `${metadata.name}-secrets`
 export const tokensName = ({ metadata }: ClusterResource): string => `${metadata.name}-admin-tokens`
 export const httpServiceName = ({ metadata }: ClusterResource): string => `${metadata.name}-http`
+export const insideKafkaServiceName = ({ metadata }: ClusterResource): string => `${metadata.name}-kafka`
 export const backupName = ({ metadata }: ClusterResource): string => `${metadata.name}-backup`
 
 export const hostName = (cluster: ClusterResource, member: Member): string =>

@@ -7,6 +7,7 @@ import { brokerSettings, clientsTlsPath, keyPair, nodesTlsPath } from "./BrokerS
 import {
   adminPort,
   clusterSelector,
+  hostName,
   kafkaNodePort,
   labelsOf,
   nodeName,
@@ -26,14 +27,32 @@ import { labelNames, type Member } from "./Roster.js"
 const graceMarginSeconds = 15
 const graceSecondsMin = 60
 
-const advertised = ({ spec: { externalKafka } }: ClusterResource, member: Member) =>
-  externalKafka && {
+/** The addresses that a node advertises to Kafka clients. */
+const advertised = (cluster: ClusterResource, member: Member) => {
+  const { externalKafka } = cluster.spec
+  const { clientPorts, insideKafka, namesKafkaHost } = brokerSettings(cluster)
+  const advertisedHost = hostName(cluster, member)
+  if (externalKafka === undefined) {
+    // A node would name itself by its pod's address, for which no certificate is valid.
+    const needsName = !namesKafkaHost && clientPorts.some(({ name }) => name === "kafka-tls")
+    return needsName && { "kafka.advertised.host": advertisedHost }
+  }
+  const listeners = insideKafka.map(({ host, podPort: { port }, tls }) => ({
+    name: tls ? "inside-tls" : "inside",
+    host,
+    port,
+    tls,
+    advertisedHost
+  }))
+  return {
     "kafka.advertised.host": externalKafka.host === undefined ? "$(HOST_IP)" : literal(withId(externalKafka.host, member)),
     ...(externalKafka.type === "NodePort" && {
       "kafka.advertised.port": kafkaNodePort(externalKafka.firstNodePort, member, false),
       "kafka.advertised.tlsPort": kafkaNodePort(externalKafka.firstNodePort, member, true)
-    })
+    }),
+    "kafka.listeners": JSON.stringify(listeners)
   }
+}
 
 const settingsOf = (cluster: ClusterResource, member: Member): Readonly<Record<string, unknown>> => {
   const { tls } = cluster.spec
@@ -89,13 +108,13 @@ const probe = (path: string, periodSeconds: number, failureThreshold: number) =>
 
 const ownTemplate = (cluster: ClusterResource, member: Member): PodTemplate => {
   const { spec } = cluster
-  const { clientPorts, httpPorts, stopTimeoutSeconds } = brokerSettings(cluster)
+  const { clientPorts, httpPorts, insideKafka, stopTimeoutSeconds } = brokerSettings(cluster)
   const pool = spec[member.pool]
   const volumes = volumesOf(cluster, member)
   const ports = [
     { name: "admin", port: adminPort },
     { name: "rpc", port: rpcPort },
-    ...(serves(member.pool) ? [...clientPorts, ...httpPorts] : [])
+    ...(serves(member.pool) ? [...clientPorts, ...insideKafka.map(({ podPort }) => podPort), ...httpPorts] : [])
   ]
   const apart = {
     topologyKey: "kubernetes.io/hostname",

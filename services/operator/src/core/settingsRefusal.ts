@@ -17,7 +17,7 @@ import type { Member } from "./Roster.js"
 const problemsShownMax = 10
 
 const reservedKeys =
-  /^(node\.|data\.dir$|cluster\.(nodes|join|observer|replicas|secret|rpc\.|tls\.)|admin\.(http\.|token$)|(mqtt|kafka|amqp|rocketmq)\.(tcp|tls|ws|wss|quic)\.(host|port)$)/
+  /^(node\.|data\.dir$|kafka\.listeners$|cluster\.(nodes|join|observer|replicas|secret|rpc\.|tls\.)|admin\.(http\.|token$)|(mqtt|kafka|amqp|rocketmq)\.(tcp|tls|ws|wss|quic)\.(host|port)$)/
 
 /** The operator passes these by variables or relies on their defaults. Its flags win over all other variables. */
 const reservedVariables = ["admin.token", "admin.http.port", "cluster.rpc.port", "cluster.secret", "cluster.nodes"].map(
@@ -68,11 +68,11 @@ const problemsOf = ({ args = [], env = [], envFrom = [] }: Container, member: Me
 }
 
 const portProblems = (cluster: ClusterResource): ReadonlyArray<string> => {
-  const { clientPorts, httpPorts } = brokerSettings(cluster)
+  const { clientPorts, httpPorts, insideKafka } = brokerSettings(cluster)
   const taken = [
     { name: "admin", port: adminPort },
     { name: "rpc", port: rpcPort },
-    ...[...clientPorts, ...httpPorts].filter(({ protocol }) => protocol === "TCP")
+    ...[...clientPorts, ...insideKafka.map(({ podPort }) => podPort), ...httpPorts].filter(({ protocol }) => protocol === "TCP")
   ]
   return [
     ...(clientPorts.length === 0 ? ["every listener for clients is turned off"] : []),

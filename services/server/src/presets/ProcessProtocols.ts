@@ -49,6 +49,7 @@ export const mayBeUnreachable = ({ sources }: Resolved, settings: Settings): boo
   (settings["kafka.advertised.host"] !== undefined ||
     settings["kafka.advertised.port"] !== 0 ||
     settings["kafka.advertised.tlsPort"] !== 0 ||
+    settings["kafka.listeners"].some(({ advertisedHost, advertisedPort }) => (advertisedHost ?? advertisedPort) !== undefined) ||
     settings["kafka.proxy.mode"] !== "off")
 
 const kafkaOf = (index: number, kafka: ServerProtocol): ServerProtocol => ({
@@ -71,7 +72,11 @@ const kafkaOf = (index: number, kafka: ServerProtocol): ServerProtocol => ({
       const own = live.map((settings) => ({
         ...settings,
         "kafka.advertised.port": portOf(settings["kafka.advertised.port"], index, atStart.settings),
-        "kafka.advertised.tlsPort": portOf(settings["kafka.advertised.tlsPort"], index, atStart.settings)
+        "kafka.advertised.tlsPort": portOf(settings["kafka.advertised.tlsPort"], index, atStart.settings),
+        "kafka.listeners": settings["kafka.listeners"].map((listener) => ({
+          ...listener,
+          advertisedPort: portOf(listener.advertisedPort ?? 0, index, atStart.settings) || undefined
+        }))
       }))
       return yield* kafka.start(own, isLeftOut ? [] : listeners)
     })

@@ -4,7 +4,8 @@
 import type { Settings } from "@effectmq/schemas/config/Settings"
 
 /** Where a node listens, and which cluster it belongs to. */
-const addresses = /\.(tcp|http|rpc)\.(host|port)$|\.advertised\b|^cluster\.(nodes|join|observer)$|^node\.roles$/
+const addresses =
+  /\.(tcp|http|rpc)\.(host|port)$|\.advertised\b|^kafka\.listeners$|^cluster\.(nodes|join|observer)$|^node\.roles$/
 
 /** Further listeners, and the certificates, keys, stores and collectors of a deployment. */
 const surroundings =

@@ -70,9 +70,7 @@ export class RackReader {
   /** Returns the rack-aware reader for one request. */
   readerFor(rackId: string, { session }: Call): typeof readEntry {
     const { broker, metadata } = this.host
-    const nearby = broker
-      .brokers(session.connection)
-      .flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))
+    const nearby = broker.brokers(session).flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))
     return (entry, call, bytesMax) => {
       // Clients without leader epochs, such as KafkaJS and librdkafka 2.0, would wait for a dead follower for minutes.
       if (entry.leaderEpoch < 0) return readEntry(entry, call, bytesMax)
