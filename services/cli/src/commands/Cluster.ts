@@ -22,12 +22,15 @@ import { failed, usage } from "../CliFailure.js"
 import {
   firstPorts,
   isOwnSetting,
+  type LocalNode,
   localNodes,
   localSecret,
   portStep,
   runLocalNodes,
-  secretFile
+  secretFile,
+  settingsOf
 } from "../processes/LocalNodes.js"
+import { furtherPortsOf } from "../processes/furtherPorts.js"
 import { notReplaced, remarksOn, stateOf } from "../output/NodeStates.js"
 import { saveFile } from "../files/saveFile.js"
 import { done, json, line, record, table } from "../output/Output.js"
@@ -216,6 +219,24 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
 const firstPort = (name: string, what: string, port: number) =>
   Flags.integer(name, `the first node's port for ${what}`).pipe(Flag.withDefault(port))
 
+const checkPorts = (nodes: ReadonlyArray<LocalNode>) =>
+  Effect.gen(function* () {
+    const ports = nodes.flatMap((node) => [
+      ...[node.mqttPort, node.webSocketPort, node.kafkaPort, node.amqpPort, node.adminPort, node.rpcPort],
+      ...(node.furtherPorts?.listeners.map(({ port }) => port) ?? [])
+    ])
+    for (const [at, port] of ports.entries()) {
+      if (port < 1 || port > 65535) return yield* Effect.fail(usage(`invalid port ${port}: must be between 1 and 65535`))
+      if (ports.indexOf(port) < at)
+        return yield* Effect.fail(usage(`port ${port} would be needed twice: choose ports that are farther apart`))
+    }
+  })
+
+const summaryOf = (node: LocalNode): string => {
+  const further = node.furtherPorts?.listeners.map(({ name, port }) => `, ${name} ${port}`).join("") ?? ""
+  return `Node ${node.nodeId}: MQTT ${node.mqttPort}, Kafka ${node.kafkaPort}, AMQP ${node.amqpPort}, admin ${node.adminPort}${further}, data in ${node.dataDir}`
+}
+
 const local = Command.make(
   "local",
   {
@@ -242,25 +263,25 @@ const local = Command.make(
           usage(`--set ${own}: this setting differs for each node. Use the port options or --data-dir instead`)
         )
       }
-      const nodes = localNodes(count, dataDir, ports)
-      const listening = nodes.flatMap((node) => Object.entries(node).filter(([name]) => name.endsWith("Port")))
-      const taken = new Set<unknown>()
-      for (const [, port] of listening) {
-        if (port < 1 || port > 65535) return yield* Effect.fail(usage(`invalid port ${port}: must be between 1 and 65535`))
-        if (taken.has(port))
-          return yield* Effect.fail(usage(`port ${port} would be needed twice: choose ports that are farther apart`))
-        taken.add(port)
-      }
+      const plainNodes = localNodes(count, dataDir, ports)
+      yield* checkPorts(plainNodes)
       const secret = yield* localSecret(dataDir)
+      const ofFirst = Object.entries({ ...settingsOf(plainNodes[0], plainNodes), "cluster.secret": secret })
+      const { settings } = yield* loadSettings({
+        config,
+        parts,
+        dataDir: Option.none(),
+        port: Option.none(),
+        set: [...set, ...ofFirst.map(([key, value]) => `${key}=${value}`)]
+      })
+      const nodes = plainNodes.map((node, index) => ({ ...node, furtherPorts: furtherPortsOf(settings, index * portStep) }))
+      yield* checkPorts(nodes)
       const forAll = [...Option.match(config, { onNone: () => [], onSome: (path) => ["--config", path] })]
       if (Option.isSome(parts)) forAll.push("--parts", parts.value)
       for (const each of set) forAll.push("--set", each)
       yield* line(
         [
-          ...nodes.map(
-            (node) =>
-              `Node ${node.nodeId}: MQTT ${node.mqttPort}, Kafka ${node.kafkaPort}, AMQP ${node.amqpPort}, admin ${node.adminPort}, data in ${node.dataDir}`
-          ),
+          ...nodes.map(summaryOf),
           `Cluster secret, for further nodes: ${secretFile(dataDir)}`,
           "See effectmq cluster status; Ctrl-C stops them all."
         ].join("\n")

@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import type { CliFailure } from "../CliFailure.js"
 import { startFlags, startVariables } from "../launcher/heapFlag.js"
 import { isWindows, spawnWithLifeline } from "../launcher/lifeline.js"
+import type { FurtherPorts } from "./furtherPorts.js"
 import { endings, setEnding } from "./runProcess.js"
 import { durableNames } from "../files/saveFile.js"
 import { stopChildren } from "./stopChildren.js"
@@ -29,6 +30,8 @@ export interface LocalNode {
   readonly adminPort: number
   readonly rpcPort: number
   readonly dataDir: string
+  /** The ports that only settings turn on, such as those for TLS. */
+  readonly furtherPorts?: FurtherPorts
 }
 
 export interface LocalNodes {
@@ -66,7 +69,8 @@ export const localNodes = (count: number, dataDir: string, first = firstPorts): 
     dataDir: join(dataDir, `node-${index + 1}`)
   }))
 
-const settingsOf = (node: LocalNode, nodes: ReadonlyArray<LocalNode>) => ({
+export const settingsOf = (node: LocalNode, nodes: ReadonlyArray<LocalNode>) => ({
+  ...node.furtherPorts?.settings,
   "node.id": node.nodeId,
   "node.name": `node-${node.nodeId}`,
   "mqtt.tcp.port": node.mqttPort,
