@@ -176,7 +176,7 @@ describe("calls", () => {
       // The answer says that the feature is off.
       "packages/admin/src/audit/AuditResource.ts": "AuditReader",
       "packages/admin/src/cluster/EncryptionResource.ts": "KeyRotation",
-      "packages/admin/src/topics/RecordsResource.ts": "BrokerPublisher",
+      "packages/admin/src/topics/publishAsCaller.ts": "BrokerPublisher",
       "packages/kafka/src/ClusterMirrors.ts": "KafkaServer",
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.

@@ -52,6 +52,7 @@ import * as LoginsResource from "./access/LoginsResource.js"
 import * as OpenApi from "./http/OpenApi.js"
 import { markedWhileRestoring } from "./clients/markedWhileRestoring.js"
 import * as OtherNodes from "./forwarding/OtherNodes.js"
+import * as PublishResource from "./topics/PublishResource.js"
 import * as RecordsResource from "./topics/RecordsResource.js"
 import * as RetainedResource from "./topics/RetainedResource.js"
 import { type Resources, ServedProtocols } from "./Protocol.js"
@@ -88,6 +89,7 @@ const ownHandlers = [
   ...BansResource.handlers,
   ...TopicsResource.handlers,
   ...RecordsResource.handlers,
+  ...PublishResource.handlers,
   ...RoutingResource.handlers,
   ...StorageResource.handlers,
   ...EncryptionResource.handlers,

@@ -32,6 +32,7 @@ import { nameRights } from "./access/NameRights.js"
 import { as091 } from "./messages/Formats.js"
 import { denialOf, passOwn } from "./publishing/ownPublish.js"
 import { fromPlain, toPlain } from "./messages/PlainProperties.js"
+import { withoutMqttOrigin } from "./messages/withoutMqttOrigin.js"
 import { fromHeaders, toHeaders } from "./messages/PropertyHeaders.js"
 import { noteUnroutable } from "./publishing/unroutable.js"
 
@@ -45,12 +46,13 @@ const messageOf = ({ exchange, routingKey }: ExchangeDestination, content: Conte
   if (Buffer.byteLength(routingKey) > 255) throw new Error("a routing key has at most 255 bytes")
   const { amqp, headers, isDurable, payload = empty } = content
   const properties = amqp === undefined ? { ...fromHeaders(headers), deliveryMode: isDurable ? 2 : 1 } : fromPlain(amqp)
-  return framedMessage(exchange, routingKey, writeProperties(properties), payload, {
+  const message = framedMessage(exchange, routingKey, writeProperties(properties), payload, {
     persistent: properties.deliveryMode === 2,
     priority: properties.priority ?? -1,
     expirationMs: /^\d{1,15}$/.test(properties.expiration ?? "") ? Number(properties.expiration) : -1,
     publishedAtMs: nowMs
   })
+  return withoutMqttOrigin(message)
 }
 
 /** @throws where the message is not valid, or the exchange or queue is missing */

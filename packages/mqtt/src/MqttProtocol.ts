@@ -49,6 +49,7 @@ export const registration = define({
         yield* balancer.registerClients(redirectableClients(server.listeners, () => server.allRegistries(), live))
       const sessions: SessionsService = {
         ofTenant: (tenant) => mergedSessions(server.registries(tenant)),
+        recentDisconnect: (tenant, clientId) => server.recentDisconnect(tenant, clientId),
         slowSubscribers: (tenant) => server.slowSubscribers(tenant)
       }
       return { context: Context.add(context, Sessions, sessions), listeners: server.listeners, admin: mqttAdmin(sessions) }

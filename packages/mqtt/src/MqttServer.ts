@@ -27,6 +27,7 @@ import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { FlappingDetector } from "@effectmq/security/FlappingDetector"
 import { type LoginNeeds, loginPorts } from "@effectmq/security/login/Login"
+import type { Disconnect } from "@effectmq/schemas/admin/Sessions"
 import { RecentErrors, type RecentErrorsService } from "@effectmq/security/RecentErrors"
 import { rightsOf } from "@effectmq/security/login/Rights"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -45,6 +46,7 @@ import { SharedTimer } from "./server/SharedTimer.js"
 import type { SlowSubscriber } from "./sessions/SlowSubscribers.js"
 import { makeLogin } from "./connections/LoginService.js"
 import { figuresOf, keepCounts, registerMeters, type TenantCount } from "./server/MqttMeters.js"
+import { RecentDisconnects } from "./sessions/RecentDisconnects.js"
 import type { SessionRegistry } from "./sessions/SessionRegistry.js"
 import type { SessionStore } from "./SessionStore.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -73,6 +75,8 @@ export interface MqttServerService {
   allRegistries(): ReadonlyArray<SessionRegistry>
   /** Slowest first. */
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriber>
+  /** How the client last left this node, if that was recently. */
+  recentDisconnect(tenant: string, clientId: string): Disconnect | undefined
 }
 
 export class MqttServer extends Context.Service<MqttServer, MqttServerService>()("@effectmq/mqtt/MqttServer") {}
@@ -160,12 +164,14 @@ const make = (given: MqttServerOptions) =>
     const waits = new SharedTimer({ nowMs: uptimeMs, after: systemTime.after })
     yield* Effect.addFinalizer(() => Effect.sync(() => waits.stop()))
     const clientLines = new ClientLines(uptimeMs)
+    const disconnects = new RecentDisconnects()
     const noteError = notesErrors(yield* RecentErrors)
     const context: ConnectionContext & { shuttingDown: boolean } = {
       options,
       pipeline: yield* makePipeline,
       accessEvents: messaging.accessEvents,
       packets: yield* PacketTraces,
+      disconnects,
       rules: new TopicRules(options),
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
@@ -311,6 +317,7 @@ const make = (given: MqttServerOptions) =>
       registry: (tenant) => ofTenant(tenant)[0]?.registry,
       registries: (tenant) => ofTenant(tenant).map(({ registry }) => registry),
       allRegistries: () => openTenants().map(({ registry }) => registry),
+      recentDisconnect: (tenant, clientId) => disconnects.of(tenant, clientId),
       slowSubscribers: (tenant) => ofTenant(tenant).flatMap(({ slow }) => slow.list(nowMs()))
     }
     return service

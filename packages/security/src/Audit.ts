@@ -4,6 +4,7 @@
  * `record` is synchronous and never fails or waits, so it may stand on the way of a message. Adapters: `AuditLog.layer`,
  * `AuditLog.layerMemory`, `AuditLog.layerNone`.
  */
+import type { ChangedValue } from "@effectmq/schemas/admin/Changes"
 import * as Context from "effect/Context"
 
 export interface AuditSubject {
@@ -43,6 +44,8 @@ export type AuditEvent =
       readonly target: string
       /** What it is now, in words. */
       readonly detail?: string
+      /** The fields that differ, without secrets. */
+      readonly values?: ReadonlyArray<ChangedValue>
       /** Of the admin call, where that is traced. */
       readonly trace?: { readonly traceId: string; readonly spanId: string }
     }

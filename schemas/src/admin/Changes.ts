@@ -1,7 +1,18 @@
 /**
- * `GET /api/v1/changes` (`limit`): what was changed since the nodes started, and by whom.
+ * `GET /api/v1/changes` (`limit`): the latest changes, with their authors and their old and new values.
  */
 import * as Schema from "effect/Schema"
+
+/** The values are JSON texts, and secrets are masked. `before` is absent if the field is new, and `after` if it is gone. */
+export const ChangedValue = Schema.Struct({
+  field: Schema.String,
+  before: Schema.optional(Schema.String),
+  after: Schema.optional(Schema.String)
+})
+export type ChangedValue = typeof ChangedValue.Type
+
+export const changedValueText = ({ after = "none", before = "none", field }: ChangedValue): string =>
+  `${field}: ${before} -> ${after}`
 
 export const ChangeSummary = Schema.Struct({
   /** Of the last time. */
@@ -14,6 +25,8 @@ export const ChangeSummary = Schema.Struct({
   target: Schema.String,
   /** What it is now, in words. */
   detail: Schema.optional(Schema.String),
+  /** The fields that differ. */
+  values: Schema.optional(Schema.Array(ChangedValue)),
   /** How many times in a row. */
   count: Schema.Int
 })

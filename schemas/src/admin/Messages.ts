@@ -1,8 +1,10 @@
 /**
  * `GET /api/v1/retained` (`filter`, `limit`) lists retained messages, `GET` and `DELETE /retained/<topic>`;
  * `GET /api/v1/delayed` (`limit`) lists messages that wait, `GET /delayed/<id>` has one with its payload, `DELETE` cancels it.
+ * `GET /api/v1/sessions/<clientId>/messages` does the same for the messages that wait for one client. `POST /api/v1/publish` publishes one.
  */
 import * as Schema from "effect/Schema"
+import { contentFields as typedFields } from "./Records.js"
 
 /** A message without its payload. */
 const messageFields = {
@@ -45,3 +47,29 @@ export const DelayedView = Schema.Struct({ ...DelayedSummary.fields, ...contentF
 export type DelayedView = typeof DelayedView.Type
 
 export const DelayedList = Schema.Struct({ messages: Schema.Array(DelayedSummary), more: Schema.Boolean })
+
+export const WaitingSummary = Schema.Struct({
+  id: Schema.String,
+  /** It was sent and not acknowledged, so the client may have it already. */
+  wasSent: Schema.Boolean,
+  ...messageFields
+})
+export type WaitingSummary = typeof WaitingSummary.Type
+
+export const WaitingView = Schema.Struct({ ...WaitingSummary.fields, ...contentFields })
+export type WaitingView = typeof WaitingView.Type
+
+/** Oldest first. `next` is the parameter `after` of the next page, and is absent on the last one. */
+export const WaitingList = Schema.Struct({ messages: Schema.Array(WaitingSummary), next: Schema.optional(Schema.String) })
+export type WaitingList = typeof WaitingList.Type
+
+/** Without a payload the message is empty. With `retain`, that deletes the topic's retained message. */
+export const PublishBody = Schema.Struct({
+  topic: Schema.String,
+  /** Default: 0. */
+  qos: Schema.optional(Schema.Literals([0, 1, 2])),
+  retain: Schema.optional(Schema.Boolean),
+  /** MQTT's Message Expiry Interval. */
+  expirySeconds: Schema.optional(Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 0xffffffff }))),
+  ...typedFields
+})

@@ -95,8 +95,38 @@ export const ClientErrorList = Schema.Struct({
   more: Schema.Boolean
 })
 
+/** Sessions store a reason by its index, so a new one goes at the end. */
+export const DisconnectReason = Schema.Literals([
+  "normal",
+  "with-will",
+  "taken-over",
+  "kicked",
+  "keep-alive-timeout",
+  "protocol-error",
+  "connection-lost",
+  "shutdown",
+  "refused-by-broker",
+  "node-failure"
+])
+
+/** The end of a client's connection. */
+export const Disconnect = Schema.Struct({
+  /** For `node-failure`, this is when the session was restored. */
+  atMs: Schema.Number,
+  address: Schema.String,
+  reason: DisconnectReason,
+  /** The broker's words, or "". */
+  detail: Schema.String
+})
+export type Disconnect = typeof Disconnect.Type
+
+/** It is empty if no node knows of one. */
+export const DisconnectList = Schema.Struct({ disconnects: Schema.Array(Disconnect) })
+
 export const SessionView = Schema.Struct({
   ...SessionSummary.fields,
+  /** The last one of this session. `GET /disconnects` also knows those of the client's earlier sessions. */
+  lastDisconnect: Schema.optional(Disconnect),
   subscriptionList: Schema.Array(SubscriptionSummary),
   /** The first of them, in the order in which they were given an identifier. */
   inflightList: Schema.Array(InflightMessage).pipe(Schema.withDecodingDefaultType(Effect.sync(() => []))),

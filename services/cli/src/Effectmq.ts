@@ -8,6 +8,7 @@ import { alarm } from "./commands/Alarm.js"
 import { apply, exportCluster } from "./commands/Apply.js"
 import { auth } from "./commands/Auth.js"
 import { audit } from "./commands/Audit.js"
+import { changes } from "./commands/Changes.js"
 import { backup, restore } from "./commands/Backup.js"
 import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
@@ -77,6 +78,7 @@ export const commands = [
   storage,
   encryption,
   sealed,
+  changes,
   audit,
   mcp,
   config

@@ -74,6 +74,7 @@ const session = (clientId: string, connected: boolean): SessionFacts => ({
 const sessionsLayer = Layer.sync(Sessions, () => {
   const byClientId = new Map(["here", "away"].map((clientId) => [clientId, session(clientId, clientId === "here")]))
   return {
+    recentDisconnect: () => undefined,
     slowSubscribers: (tenant: string) =>
       tenant === "default" ? [{ clientId: "here", topic: "a/b", latencyMs: 900, deliveries: 2, lastAtMs: 1000 }] : [],
     ofTenant: (tenant: string) =>
@@ -84,6 +85,8 @@ const sessionsLayer = Layer.sync(Sessions, () => {
             values: () => byClientId.values(),
             kick: (clientId: string) => byClientId.get(clientId)?.client !== undefined,
             clear: (clientId: string) => byClientId.get(clientId)?.outbound.queuedCount,
+            waitingFor: () => undefined,
+            lastDisconnectOf: () => undefined,
             delete: (clientId: string) => byClientId.delete(clientId),
             deleteAll: () => byClientId.clear()
           }

@@ -12,7 +12,7 @@ import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { configsKey, type Image, nameKey, userOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { isDeviceHash } from "@effectmq/security/passwords/core/DeviceSecret"
+import { isDeviceHash, previousSecretOf } from "@effectmq/security/passwords/core/DeviceSecret"
 import { parsePasswordFileInSteps } from "@effectmq/security/passwords/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
 import { passwordsOf } from "@effectmq/security/authentication/TenantPasswords"
@@ -54,6 +54,7 @@ const summaryOf = (image: Image, user: User): UserSummary => ({
   superuser: user.superuser,
   hasPassword: user.passwordHash !== undefined,
   ...(isDeviceHash(user.passwordHash) ? { isDevice: true } : {}),
+  previousSecretUntilMs: previousSecretOf(user.passwordHash, Date.now())?.untilMs,
   hasScram: (user.scram ?? user.scram512) !== undefined,
   ...(user.role === undefined ? {} : { role: user.role }),
   ...quotaOf(image, user),

@@ -5,18 +5,20 @@
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { actingAs, actorOf } from "@effectmq/security/audit/AuditActor"
 import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
+import { RecentChanges } from "@effectmq/security/RecentChanges"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../AdminCaller.js"
 import type { Gate } from "../callers/AdminGuard.js"
-import { AdminError } from "../http/AdminRequest.js"
+import { AdminError, noteImageBefore } from "../http/AdminRequest.js"
 
 export const auditedRoute = <A, E, R>(handler: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     const trail = yield* AuditTrail
-    if (trail === undefined) return yield* handler
     const { address, user } = yield* AdminCaller
     const { method, url } = yield* HttpServerRequest.HttpServerRequest
+    const isRead = method === "GET" || method === "HEAD"
+    if (trail === undefined && isRead) return yield* handler
     const [path, parameters] = url.split("?")
     const actor = actorOf("admin API", user, address)
     const entry = {
@@ -26,12 +28,14 @@ export const auditedRoute = <A, E, R>(handler: Effect.Effect<A, E, R>) =>
       action: method,
       target: path
     }
-    const answer = yield* Effect.tapError(actingAs(actor, handler), (error) =>
+    const answer = yield* Effect.tapError(actingAs(actor, Effect.andThen(noteImageBefore, handler)), (error) =>
       Effect.sync(() => {
-        if (error instanceof AdminError && error.status === 403) trail.record("access", { kind: "denied", ...entry })
+        if (error instanceof AdminError && error.status === 403) trail?.record("access", { kind: "denied", ...entry })
       })
     )
-    if (method === "GET" || method === "HEAD") return answer
+    if (isRead) return answer
+    yield* (yield* RecentChanges).stored ?? Effect.void
+    if (trail === undefined) return answer
     if (actor.isRecorded !== true) trail.record("changes", { kind: "admin-call", ...entry })
     yield* trail.stored("changes")
     return answer

@@ -11,12 +11,20 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { DeviceReport } from "@effectmq/schemas/admin/Users"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
-import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/passwords/core/DeviceSecret"
+import {
+  deviceRandomBytes,
+  deviceSecretOf,
+  isDeviceHash,
+  withoutPreviousSecret,
+  withPreviousSecret
+} from "@effectmq/security/passwords/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/authentication/TenantPasswords"
 import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+import { checkFinalized } from "../cluster/checkFinalized.js"
+import { audited, badRequest, checkIfMatch, done, notFound, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
 
 /** Each is a change of its own; those that wait together are written together. */
@@ -26,7 +34,10 @@ const auditedNamesMax = 10
 /** Answers with all that was stored also where some fail, because a secret cannot be read later. */
 const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
   const tenantId = yield* tenant
-  const { names, rotate } = yield* request.body()
+  const { names, overlapSeconds = 0, rotate } = yield* request.body()
+  if (overlapSeconds > 0 && !rotate) return yield* badRequest("an overlap needs rotate")
+  if (overlapSeconds > 0) yield* checkFinalized("an overlap of secrets")
+  const untilMs = (yield* Clock.currentTimeMillis) + overlapSeconds * 1000
   const metadata = yield* Metadata
   const { submit } = yield* Controller
   let outage: string | undefined
@@ -36,7 +47,9 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
       if (outage !== undefined) return { name, reason: outage }
       if (known !== undefined && !rotate) return { name, reason: "it already exists", isDevice: isDeviceHash(known.passwordHash) }
       if (known !== undefined && !isDeviceHash(known.passwordHash)) return { name, reason: "it is a user with a password" }
-      const { passwordHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
+      const { passwordHash: newHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
+      const previous = overlapSeconds > 0 ? known?.passwordHash : undefined
+      const passwordHash = previous === undefined ? newHash : withPreviousSecret(newHash, previous, untilMs)
       const kept = { superuser: known?.superuser ?? false, ...(known?.role && { role: known.role }) }
       const user = { tenant: tenantId, name, passwordHash, ...kept, replacing: known?.passwordHash ?? null }
       yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, preconditions: [sameUser(tenantId, name, known)] })
@@ -59,9 +72,28 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
   }
   const { length } = report.devices
   const first = report.devices.slice(0, auditedNamesMax).map(({ name }) => name)
-  if (length > 0)
-    yield* audited(tenantId, "device-secrets", String(length), `${first.join(", ")}${length > first.length ? ", ..." : ""}`)
+  const overlap = overlapSeconds > 0 ? `; the previous secrets work until ${new Date(untilMs).toISOString()}` : ""
+  const detail = `${first.join(", ")}${length > first.length ? ", ..." : ""}${overlap}`
+  if (length > 0) yield* audited(tenantId, "device-secrets", String(length), detail)
   return HttpServerResponse.setHeader(ok(report), "cache-control", "no-store")
+})
+
+const revokePreviousSecret = handle(coreRoutes, "DELETE /devices/:name/previous-secret", function* (request) {
+  const tenantId = yield* tenant
+  const { name } = request.params
+  const attempt = Effect.gen(function* () {
+    const known = userOf((yield* Metadata).image(), tenantId, name)
+    if (known === undefined || !isDeviceHash(known.passwordHash))
+      return yield* notFound(`there is no device ${name} in tenant ${tenantId}`)
+    const passwordHash = withoutPreviousSecret(known.passwordHash)
+    if (passwordHash === known.passwordHash) return false
+    const { updatedAtMs: _, ...user } = known
+    const preconditions = [sameUser(tenantId, name, known)]
+    yield* (yield* Controller).submit({ _tag: "PutUser", ...(yield* stamp), ...user, passwordHash, preconditions })
+    return true
+  })
+  if (yield* readThenWrite(attempt)) yield* audited(tenantId, "device-secret-revoke", name)
+  return done
 })
 
 const showPolicy = handle(coreRoutes, "GET /password-policy", function* () {
@@ -90,4 +122,4 @@ const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request)
   return ok(policy)
 })
 
-export const handlers = [addDevices, showPolicy, putPolicy]
+export const handlers = [addDevices, revokePreviousSecret, showPolicy, putPolicy]

@@ -61,16 +61,17 @@ const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
   const name = request.params.key
   const wished = yield* request.body()
   const attempt = Effect.gen(function* () {
+    const before = (yield* entryOf(name))?.value
     const preconditions = yield* otherKeysUnchanged
     const value = yield* judged(name, wished.value ?? null)
     if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
     yield* checkConsent(yield* request.query(), lossBySetting(name, value))
     yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key: name, value, preconditions })
-    return value
+    return { before, value }
   })
-  const value = yield* readThenWrite(attempt)
+  const { before, value } = yield* readThenWrite(attempt)
   // Secrets cannot be set here, so the value may be told.
-  yield* audited(defaultTenant, "config-set", name, JSON.stringify(value))
+  yield* audited(defaultTenant, "config-set", name, JSON.stringify(value), { before, after: value })
   return ok((yield* entryOf(name))!)
 })
 
@@ -78,14 +79,17 @@ const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
 const unsetKey = handle(coreRoutes, "DELETE /config/:key", function* (request) {
   const name = request.params.key
   const attempt = Effect.gen(function* () {
+    const before = (yield* entryOf(name))?.value
     const preconditions = yield* otherKeysUnchanged
     yield* judged(name, undefined)
     yield* checkConsent(yield* request.query(), lossBySetting(name, configuredNow(yield* ServerSettings).settings[retentionKey]))
     yield* (yield* Controller).submit({ _tag: "UnsetConfig", ...(yield* stamp), key: name, preconditions })
+    return before
   })
-  yield* readThenWrite(attempt)
-  yield* audited(defaultTenant, "config-unset", name)
-  return ok((yield* entryOf(name)) ?? null)
+  const before = yield* readThenWrite(attempt)
+  const entry = yield* entryOf(name)
+  yield* audited(defaultTenant, "config-unset", name, undefined, { before, after: entry?.value })
+  return ok(entry ?? null)
 })
 
 export const handlers = [handle(coreRoutes, "GET /config", () => Effect.map(entries, ok)), showKey, setKey, unsetKey]

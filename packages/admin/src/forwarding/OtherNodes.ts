@@ -10,7 +10,7 @@
  * | reading retained messages, on a node without a shard group | another node |
  * | shard groups | their owners |
  * | what has a home, such as a virtual host | the node that has it |
- * | a protocol's resource, records and routing, on a node without protocols | a broker, which goes by this table |
+ * | a protocol's resource, publishes, records and routing, on a node without protocols | a broker, which goes by this table |
  *
  * The node that receives a request authenticates its caller, and passes the identity on. A node that does not answer is left out of a list: see `untilComplete`.
  */
@@ -58,7 +58,7 @@ type Api = App<HttpServerRequest.HttpServerRequest>
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
 /** Every node has these routes, but they need the registry, the rules and the subscribers of a broker. */
-const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribers"])
+const ofBrokers: ReadonlySet<string> = new Set(["publish", "records", "routing", "subscribers"])
 
 /** A node that keeps giving signs of life may take so long for a list or an object that only it has. */
 const readMsMax = 120_000

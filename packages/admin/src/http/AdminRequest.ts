@@ -16,6 +16,8 @@ import type { JsonLimits } from "@effectmq/schemas/limits/JsonLimits"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/audit/AuditActor"
+import { type ChangedStates, changedValues } from "@effectmq/security/audit/core/changedValues"
+import { statesInMetadata } from "@effectmq/security/audit/core/statesInMetadata"
 import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -71,11 +73,18 @@ export const ofMetadata = (error: MetadataError): AdminError =>
     ? new AdminError({ status: 409, error: "Conflict", message: "too many simultaneous changes of the same object: try again" })
     : new AdminError({ status: statusByTag[error._tag], error: error._tag, message: error.message })
 
+/** The request's change is compared with the metadata as they are now. */
+export const noteImageBefore: Effect.Effect<void, never, Metadata> = Effect.zipWith(currentActor, Metadata, (actor, metadata) => {
+  if (actor !== undefined) actor.imageBefore = metadata.image()
+})
+
 /** Runs a change that reads the image and submits commands with preconditions. It runs again if another change came first. */
 export const readThenWrite = <A, R>(
   attempt: Effect.Effect<A, MetadataError | AdminError, R>
 ): Effect.Effect<A, AdminError, R | Metadata> =>
-  Effect.mapError(retryOnConflict(attempt), (error) => (error instanceof AdminError ? error : ofMetadata(error)))
+  Effect.mapError(retryOnConflict(Effect.andThen(noteImageBefore, attempt)), (error) =>
+    error instanceof AdminError ? error : ofMetadata(error)
+  )
 
 const entityTagOf = (value: unknown): string => `"${fingerprintOf(value)}"`
 
@@ -215,6 +224,9 @@ export const knownTenant = (tenantId: string): Effect.Effect<string, AdminError,
       : Effect.fail(new AdminError({ status: 404, error: "UnknownTenant", message: `there is no tenant ${tenantId}` }))
   )
 
+export const tenantCreatedAtMs = (tenantId: string): Effect.Effect<number, never, Metadata> =>
+  Effect.map(Metadata, (metadata) => metadata.image().tenantsById.get(tenantId)?.createdAtMs ?? 0)
+
 /** The space of a tenant that is there; asking for another one must not make it. It must not be kept beyond the request. */
 export const spaceOf = (
   messaging: typeof Messaging.Service,
@@ -228,14 +240,30 @@ export const spaceOf = (
     )
   })
 
-/** Records a change that was made through the API. `detail`: what it is now, in words. */
-export const audited = (tenantId: string, change: string, target: string, detail?: string): Effect.Effect<void, never, Audit> =>
+/** For a request that carries data, such as a publish. It is not recorded as a change. */
+export const unaudited: Effect.Effect<void> = Effect.map(currentActor, (actor) => {
+  if (actor !== undefined) actor.isRecorded = true
+})
+
+/**
+ * Records a change that was made through the API. `detail` says in words what the object is now. `states` are needed only for objects that
+ * `statesInMetadata` does not find.
+ */
+export const audited = (
+  tenantId: string,
+  change: string,
+  target: string,
+  detail?: string,
+  states?: ChangedStates
+): Effect.Effect<void, never, Audit | Metadata> =>
   Effect.gen(function* () {
     const { user } = yield* AdminCaller
     const by = user === undefined ? "admin API" : `admin API, user ${user}`
     const span = yield* CurrentSpan
     const actor = yield* currentActor
     if (actor !== undefined) actor.isRecorded = true
+    const images = actor?.imageBefore && { before: actor.imageBefore, after: (yield* Metadata).image() }
+    const values = changedValues(states ?? (images && statesInMetadata(images, { tenant: tenantId, change, target })))
     ;(yield* Audit).record({
       kind: "admin-change",
       tenant: tenantId,
@@ -243,6 +271,7 @@ export const audited = (tenantId: string, change: string, target: string, detail
       change,
       target,
       ...(detail === undefined ? {} : { detail }),
+      ...(values === undefined ? {} : { values }),
       ...(span?.sampled === true ? { trace: { traceId: span.traceId, spanId: span.spanId } } : {})
     })
   })

@@ -63,7 +63,7 @@ const ofEachNode: MergedList = {
 export const mergedLists: Readonly<Record<string, MergedList>> = {
   backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10, isOfGroups: true },
   brokers: {},
-  changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
+  changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs), isOfAllRoles: true },
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},
   subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>), isOfGroups: true },

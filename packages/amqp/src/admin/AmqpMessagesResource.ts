@@ -5,13 +5,14 @@ import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { AdminError, audited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, unaudited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { noteAllocated } from "@effectmq/runtime/memory/allocations"
 import { mayImpersonate } from "@effectmq/security/acl/Roles"
+import { withoutMqttOrigin } from "../messages/withoutMqttOrigin.js"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { AmqpServer } from "../AmqpServer.js"
@@ -71,7 +72,7 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
     if (!isText && !isBase64Of(bytes, payload)) return yield* badRequest("the payload is not valid base64")
     noteAllocated(bytes.length)
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
-    return yield* attempt(() =>
+    const message = yield* attempt(() =>
       framedMessage(exchange, routingKey, written, bytes, {
         persistent: properties.deliveryMode === 2,
         priority: properties.priority ?? -1,
@@ -79,6 +80,7 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
         publishedAtMs: nowMs
       })
     )
+    return withoutMqttOrigin(message)
   })
 
 const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
@@ -116,7 +118,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
     context.counters.unroutable++
     noteUnroutable(context, own, exchange.name, original.routingKey)
   }
-  yield* audited(tenantId, "amqp-publish", exchange.name, `routing key ${original.routingKey}`)
+  yield* unaudited
   return ok({ routed: isRouted })
 })
 

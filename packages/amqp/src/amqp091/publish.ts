@@ -6,6 +6,7 @@ import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
+import { withoutMqttOrigin } from "../messages/withoutMqttOrigin.js"
 import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "./codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
@@ -67,11 +68,12 @@ const isIntercepted = (
 export const publish = (
   channel: PublishingChannel,
   head: PublishHead,
-  given: AmqpMessage,
+  sent: AmqpMessage,
   header: HeaderFacts,
   pipeline = channel.connection.context.pipeline
 ): void => {
   const { connection } = channel
+  const given = header.hasHeaders ? withoutMqttOrigin(sent) : sent
   if (channel.rights.learn !== undefined) {
     const learning = learnToPublish(channel, given, header.hasHeaders && mayHaveCopies(given))
     if (learning !== undefined) return publishAfterWait(channel, head, given, header, pipeline, learning)

@@ -5,7 +5,7 @@ import { headerBytes, headerText } from "@effectmq/messaging/messages/MessageHea
 import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { Properties } from "../codec/ContentHeader.js"
-import { type Field, text } from "../codec/FieldTable.js"
+import { type Field, long, text } from "../codec/FieldTable.js"
 
 const propertyByHeader = new Map<string, "contentType" | "correlationId" | "messageId" | "replyTo">([
   [headerName.contentType, "contentType"],
@@ -14,11 +14,26 @@ const propertyByHeader = new Map<string, "contentType" | "correlationId" | "mess
   [headerName.messageId, "messageId"]
 ])
 
+export const mqttOriginPrefix = "x-opt-mqtt-"
+
+/** Who published a message to an MQTT topic, and when it arrived. Only the broker sets these. In AMQP 1.0 they are annotations. */
+export const mqttOriginHeader = {
+  clientId: `${mqttOriginPrefix}client-id`,
+  receivedAtMs: `${mqttOriginPrefix}received-ms`
+} as const
+
+export interface MqttOrigin {
+  readonly publisher: string
+  readonly publishedAtMs: number
+}
+
 const shortTextMax = 255
 /** A content header cannot be split, and clients drop the connection at a frame above `frame_max`, 128 KiB by default. */
 const tableBytesMax = 126 * 1024
 /** The lengths of name and value, and the type. */
 const fieldBytes = 6
+/** Both headers of an `MqttOrigin`, without the client id. */
+const originBytes = 2 * fieldBytes + mqttOriginHeader.clientId.length + mqttOriginHeader.receivedAtMs.length + 4
 
 const jsonOf = (field: Field): string => {
   switch (field.type) {
@@ -55,10 +70,15 @@ export const toHeaders = (properties: Properties): Array<RecordHeader> => {
 }
 
 /** A property that is no short string becomes the binary header `x-<name>`. */
-export const fromHeaders = (headers: ReadonlyArray<RecordHeader>): Properties => {
+export const fromHeaders = (headers: ReadonlyArray<RecordHeader>, origin?: MqttOrigin): Properties => {
   const properties: { -readonly [K in keyof Properties]: Properties[K] } = {}
   const fields = new Map<string, Field>()
   let roomBytes = tableBytesMax
+  if (origin !== undefined) {
+    fields.set(mqttOriginHeader.clientId, text(origin.publisher))
+    fields.set(mqttOriginHeader.receivedAtMs, long(Math.floor(origin.publishedAtMs)))
+    roomBytes -= originBytes + Buffer.byteLength(origin.publisher)
+  }
   for (const { name, value = "" } of headers) {
     const property = propertyByHeader.get(name)
     const asText = headerText(value, property === undefined ? tableBytesMax : shortTextMax)
@@ -68,6 +88,7 @@ export const fromHeaders = (headers: ReadonlyArray<RecordHeader>): Properties =>
     }
     const fieldName = property === undefined ? userHeaderFromStored(name) : `x-${name}`
     if (fieldName === undefined || Buffer.byteLength(fieldName) > shortTextMax) continue
+    if (fieldName === mqttOriginHeader.clientId || fieldName === mqttOriginHeader.receivedAtMs) continue
     const sizeBytes = fieldBytes + Buffer.byteLength(fieldName) + Buffer.byteLength(value)
     if (sizeBytes > roomBytes) continue
     roomBytes -= sizeBytes

@@ -53,14 +53,18 @@ export const toTopicMessage = (
   return shared
 }
 
+const noHeaders: ReadonlyArray<never> = []
+
 export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
   const given = message.properties
   const replyTopic =
     given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: keyOfTopic(given.responseTopic) }]
   const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
   const persistent = message.qos > 0
+  const headers = given === undefined ? noHeaders : [...headersOfProperties(given), ...replyTopic]
   const properties = writeProperties({
-    ...(given && fromHeaders([...headersOfProperties(given), ...replyTopic])),
+    // A record of a bound topic has no publisher.
+    ...fromHeaders(headers, message.publisher === "" ? undefined : message),
     deliveryMode: persistent ? 2 : 1,
     expiration: expirationMs < 0 ? undefined : String(expirationMs)
   })

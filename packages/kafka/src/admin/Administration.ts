@@ -13,6 +13,8 @@ import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand
 import { Audit } from "@effectmq/security/Audit"
 import { adminRoleOf, tenantRoleOf } from "@effectmq/security/acl/Roles"
 import { Authorizer } from "@effectmq/security/Authorizer"
+import { changedValues } from "@effectmq/security/audit/core/changedValues"
+import { statesInMetadata } from "@effectmq/security/audit/core/statesInMetadata"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -88,10 +90,15 @@ export const layer = (
       const audit = yield* Audit
       const hasRole = ({ principal }: Client) => adminRoleOf(metadata.image(), principal, Date.now()) === "administrator"
       const carryOut = ({ client, session }: Call, { audited, command }: Change) =>
-        Effect.flatMap(stamp, (stamped) => controller.submit({ ...command, ...stamped } as MetadataCommand)).pipe(
-          Effect.map(() => {
+        Effect.flatMap(stamp, (stamped) => {
+          const before = metadata.image()
+          return Effect.as(controller.submit({ ...command, ...stamped } as MetadataCommand), before)
+        }).pipe(
+          Effect.map((before) => {
             const { tenant, user = "anonymous" } = client.principal
-            audit.record({ kind: "admin-change", tenant, by: `${user} (Kafka, ${session.connection.remoteAddress})`, ...audited })
+            const by = `${user} (Kafka, ${session.connection.remoteAddress})`
+            const values = changedValues(statesInMetadata({ before, after: metadata.image() }, { tenant, ...audited }))
+            audit.record({ kind: "admin-change", tenant, by, ...audited, ...(values && { values }) })
             return succeeded
           }),
           // A change that is made is audited, also if its client leaves.

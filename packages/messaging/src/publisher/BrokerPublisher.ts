@@ -9,10 +9,18 @@
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Context from "effect/Context"
+import type { QoS } from "../messages/Message.js"
 import type { Refusal } from "../pipeline/Draft.js"
 
 export type Destination =
-  | { readonly to: "mqtt"; readonly topic: string; readonly retain?: boolean | undefined }
+  | {
+      readonly to: "mqtt"
+      readonly topic: string
+      readonly retain?: boolean | undefined
+      /** In place of the QoS that `isDurable` stands for. */
+      readonly qos?: QoS | undefined
+      readonly expirySeconds?: number | undefined
+    }
   /** A stored topic. Keys are partitioned as Kafka's Java client does it, unless `partition` names one that the topic has. */
   | {
       readonly to: "topic"

@@ -63,29 +63,19 @@ class Outcome implements Acknowledger {
 }
 
 const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, content, done]: Queued): void => {
-  const { retain = false, topic: destination } = to as MqttDestination
+  const { expirySeconds, qos = content.isDurable ? 1 : 0, retain = false, topic: destination } = to as MqttDestination
   const { clientId, tenant, user } = sender
-  const { headers, isDurable, payload = empty } = content
+  const { headers, payload = empty } = content
+  const isDurable = qos > 0
   const judge = (topic: string) => space.rules.judge(topic, sender, retain)
   const { dueMs, refusal, topic } = judge(destination)
   if (refusal === "denied") return done({ code: refusal, reason: `not authorized to publish to ${topic}` })
   if (refusal !== undefined || dueMs !== undefined) return done({ code: "invalid", reason: `cannot publish to "${destination}"` })
   if (payload.length > payloadBytesMax) return done({ code: "invalid", reason: "the message is too large" })
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, payload)
-  const qos = isDurable ? 1 : 0
-  let message = new Message(
-    topic,
-    payload,
-    0,
-    payload.length,
-    qos,
-    retain,
-    properties,
-    space.time.nowMs(),
-    0,
-    clientId,
-    undefined
-  )
+  const nowMs = space.time.nowMs()
+  const expiresAtMs = expirySeconds === undefined ? 0 : nowMs + expirySeconds * 1000
+  let message = new Message(topic, payload, 0, payload.length, qos, retain, properties, nowMs, expiresAtMs, clientId, undefined)
   const sourceId = isSourceId(content.sourceId) ? content.sourceId : undefined
   message.sourceId = sourceId
   if (pipeline.isActive && sender.skipsInterceptors !== true) {

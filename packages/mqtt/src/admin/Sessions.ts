@@ -2,9 +2,10 @@
  * What the admin API needs to know of MQTT sessions. Adapter: `MqttProtocol`; tests bring their own.
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
-import type { Traffic } from "@effectmq/schemas/admin/Sessions"
+import type { Disconnect, Traffic } from "@effectmq/schemas/admin/Sessions"
 import type { SlowSubscriberSummary } from "@effectmq/schemas/admin/SlowSubscribers"
 import * as Context from "effect/Context"
+import type { WaitingMessages } from "../sessions/WaitingMessages.js"
 
 export interface SubscriptionFacts {
   readonly subscription: {
@@ -68,6 +69,9 @@ export interface TenantSessions {
   kick(clientId: string): boolean
   /** Drops what waits for the client; answers how many messages that were, undefined where there is no session. */
   clear(clientId: string): number | undefined
+  /** Undefined where there is no session. */
+  waitingFor(clientId: string): Pick<WaitingMessages, "cancel" | "find" | "list"> | undefined
+  lastDisconnectOf(clientId: string): Disconnect | undefined
   /** Ends the session and its connection; answers whether there was one. */
   delete(clientId: string): boolean
   /** Ends all sessions, in steps. */
@@ -77,6 +81,8 @@ export interface TenantSessions {
 export interface SessionsService {
   /** undefined: nobody of this tenant has come yet. */
   ofTenant(tenant: string): TenantSessions | undefined
+  /** Also knows a client whose session has ended, if it has left this node recently. */
+  recentDisconnect(tenant: string, clientId: string): Disconnect | undefined
   /** Slowest first. */
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriberSummary>
 }
@@ -101,6 +107,8 @@ export const mergedSessions = (groups: ReadonlyArray<TenantSessions>): TenantSes
     },
     kick: (clientId) => having(clientId)?.kick(clientId) ?? false,
     clear: (clientId) => having(clientId)?.clear(clientId),
+    waitingFor: (clientId) => having(clientId)?.waitingFor(clientId),
+    lastDisconnectOf: (clientId) => having(clientId)?.lastDisconnectOf(clientId),
     delete: (clientId) => having(clientId)?.delete(clientId) ?? false
   }
 }

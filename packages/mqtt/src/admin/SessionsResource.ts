@@ -1,5 +1,5 @@
 /**
- * `/sessions`, `/subscriptions` and `/slow-subscribers`: MQTT sessions, connected or not, what they subscribe to, what is on
+ * `/sessions`, `/disconnects`, `/subscriptions` and `/slow-subscribers`: MQTT sessions, connected or not, what they subscribe to, what is on
  * its way to them, and what went wrong.
  */
 import { handle } from "@effectmq/admin/http/handle"
@@ -7,7 +7,16 @@ import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary 
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import {
+  AdminError,
+  audited,
+  done,
+  knownTenant,
+  notFound,
+  ok,
+  tenant,
+  tenantCreatedAtMs
+} from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
 import { UnloadedMessage } from "../sessions/core/outbound/UnloadedMessage.js"
@@ -25,11 +34,13 @@ const none: TenantSessions = {
   values: () => new Map<string, SessionFacts>().values(),
   kick: () => false,
   clear: () => undefined,
+  waitingFor: () => undefined,
+  lastDisconnectOf: () => undefined,
   delete: () => false,
   deleteAll: () => {}
 }
 
-const sessionsOf = (tenantId: string) =>
+export const sessionsOf = (tenantId: string) =>
   Effect.andThen(
     knownTenant(tenantId),
     Effect.map(Sessions, (sessions) => sessions.ofTenant(tenantId) ?? none)
@@ -125,15 +136,27 @@ const unknown = (clientId: string) => notFound(`there is no session of ${clientI
 const showSession = handle(mqttRoutes, "GET /sessions/:clientId", function* (request) {
   const tenantId = yield* tenant
   const { clientId } = request.params
-  const session = (yield* sessionsOf(tenantId)).get(clientId)
+  const sessions = yield* sessionsOf(tenantId)
+  const session = sessions.get(clientId)
   if (session === undefined) return yield* Effect.fail(unknown(clientId))
   const view: SessionView = {
     ...summaryOf(tenantId, session),
+    lastDisconnect: sessions.lastDisconnectOf(clientId),
     subscriptionList: subscriptionsOf(session),
     inflightList: inflightOf(session),
     errors: (yield* RecentErrors).of(tenantId, clientId)
   }
   return ok(view)
+})
+
+const listDisconnects = handle(mqttRoutes, "GET /disconnects", function* (request) {
+  const { clientId, tenant: tenantId } = yield* request.query()
+  const ofSession = (yield* sessionsOf(tenantId)).lastDisconnectOf(clientId)
+  const recent = (yield* Sessions).recentDisconnect(tenantId, clientId)
+  // An older one is of a deleted tenant with the same name.
+  const sinceMs = ofSession?.atMs ?? (yield* tenantCreatedAtMs(tenantId))
+  const last = recent !== undefined && recent.atMs >= sinceMs ? recent : ofSession
+  return ok({ disconnects: last === undefined ? [] : [last] })
 })
 
 const kickSession = handle(mqttRoutes, "POST /sessions/:clientId/kick", function* (request) {
@@ -154,7 +177,7 @@ const clearSession = handle(mqttRoutes, "POST /sessions/:clientId/clear", functi
   const { clientId } = request.params
   const messages = sessions.clear(clientId)
   if (messages === undefined) return yield* Effect.fail(unknown(clientId))
-  yield* audited(tenantId, "session-clear", clientId)
+  yield* audited(tenantId, "session-clear", clientId, `${messages} messages`)
   return ok({ messages })
 })
 
@@ -196,6 +219,7 @@ const listSlowSubscribers = handle(mqttRoutes, "GET /slow-subscribers", function
 export const handlers = [
   listSessions,
   showSession,
+  listDisconnects,
   kickSession,
   clearSession,
   deleteSession,

@@ -10,8 +10,9 @@ import type * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import * as Effect from "effect/Effect"
 import { type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
-import { handlers } from "./SessionsResource.js"
+import * as SessionsResource from "./SessionsResource.js"
 import { shutOutSessions } from "./shutOutSessions.js"
+import * as WaitingResource from "./WaitingResource.js"
 
 const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))
 
@@ -28,13 +29,17 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
   return {
     resources: {
       routes: mqttRoutes,
-      handlers: wrapHandlers(handlers, Effect.provideService(SessionsTag, sessions)),
+      handlers: wrapHandlers(
+        [...SessionsResource.handlers, ...WaitingResource.handlers],
+        Effect.provideService(SessionsTag, sessions)
+      ),
       lists: {
         sessions: {
           isOfGroups: true,
           order: (asked) =>
             asked.has("order") ? byTraffic : asked.has("contains") || asked.has("after") ? byClientId : undefined
         },
+        disconnects: { isOfGroups: true, order: () => by<Sessions.Disconnect>(({ atMs }) => -atMs), limit: 1 },
         subscriptions: { isOfGroups: true },
         "slow-subscribers": {
           order: () => by<SlowSubscribers.SlowSubscriberSummary>(({ latencyMs }) => -latencyMs),

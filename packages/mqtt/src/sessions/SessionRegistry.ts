@@ -7,10 +7,12 @@
  *   client left goes on with whoever comes first: everybody could have come without a name too.
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import type { Disconnect } from "@effectmq/schemas/admin/Sessions"
 import { postponedMs, recheckPostponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
 import { type ClientEvents, type DisconnectReason, noClientEvents } from "./core/ClientEvents.js"
+import { type PackedDisconnect, packDisconnect, unpackDisconnect } from "./core/PackedDisconnect.js"
 import { Session } from "./core/Session.js"
 import type { SessionContext, SessionOutput } from "./core/SessionPorts.js"
 import { TimerHeap } from "./core/TimerHeap.js"
@@ -24,6 +26,7 @@ import { SessionTable } from "./SessionTable.js"
 import { sessionSet } from "./sessionSet.js"
 import { expiryOf, seenAtMs, shiftTimes, willDueMsOf } from "./sessionTimes.js"
 import { SessionWills, type WillOwners } from "./SessionWills.js"
+import { WaitingMessages } from "./WaitingMessages.js"
 
 export class SessionRegistry implements WillOwners {
   readonly sessionsByClientId = new SessionTable<Session>()
@@ -72,7 +75,7 @@ export class SessionRegistry implements WillOwners {
 
   /** Messages that wait for any of the sessions. NaN while some sessions are dormant. */
   get queuedCount(): number {
-    return this.context.space.log.lacksReaders ? Number.NaN : this.context.counters.totals.queued
+    return this.context.space.log.lacksReaders ? Number.NaN : Math.max(0, this.context.counters.totals.queued)
   }
 
   get(clientId: string): Session | undefined {
@@ -103,6 +106,7 @@ export class SessionRegistry implements WillOwners {
       session = undefined
     }
     const present = session !== undefined
+    if (session !== undefined) session.lastDisconnect = this.packedDisconnectOf(session)
     if (session === undefined) {
       const durable = request.expirySeconds > 0
       const incarnation = (this.lastIncarnation = Math.max(nowMs, this.lastIncarnation + 1))
@@ -154,6 +158,7 @@ export class SessionRegistry implements WillOwners {
     this.disconnect(session)
     session.detach()
     session.disconnectedAtMs = nowMs
+    if (client.accepted) session.lastDisconnect = packDisconnect(nowMs, session.address, reason, client.endDetail)
     session.clockShiftMs = this.clockShiftMs
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
     // [MQTT-3.14.4-3]; and where the CONNECT has not been accepted there was none yet [MQTT-3.1.2-8].
@@ -254,6 +259,24 @@ export class SessionRegistry implements WillOwners {
     return session && clearQueue(session)
   }
 
+  waitingFor(clientId: string): WaitingMessages | undefined {
+    const session = this.sessionsByClientId.get(clientId)
+    return session && new WaitingMessages(session)
+  }
+
+  lastDisconnectOf(clientId: string): Disconnect | undefined {
+    const session = this.sessionsByClientId.get(clientId)
+    const packed = session && this.packedDisconnectOf(session)
+    return packed === undefined ? undefined : unpackDisconnect(packed)
+  }
+
+  /** A session that was restored as connected, and has no client, has lost it with its node. */
+  private packedDisconnectOf({ address, client, disconnectedAtMs, lastDisconnect }: Session): PackedDisconnect | undefined {
+    return client === undefined && disconnectedAtMs === 0
+      ? packDisconnect(this.begunAtMs, address, "node-failure")
+      : lastDisconnect
+  }
+
   /** A client of another node has the filter to itself, and subscribed at the same time. */
   exclusiveLost(filter: string): void {
     loseExclusive(this.context.exclusiveByFilter.get(filter), filter)
@@ -311,6 +334,7 @@ export class SessionRegistry implements WillOwners {
   private beginExpiry(session: Session, atMs: number): void {
     if (session.disconnectedAtMs !== 0 || session.client !== undefined) return
     this.followClock(session)
+    session.lastDisconnect = this.packedDisconnectOf(session)
     session.disconnectedAtMs = atMs
     session.willDueMs ||= willDueMsOf(session, atMs)
     this.context.journal.headerChanged(session)
@@ -357,6 +381,7 @@ export class SessionRegistry implements WillOwners {
     const { client } = session
     if (client !== undefined) {
       this.disconnect(session)
+      session.lastDisconnect = packDisconnect(this.context.nowMs(), session.address, "kicked", "its session has ended")
       if (client.accepted) this.events.disconnected(session, "kicked")
       client.end(ReasonCode.administrativeAction, "the session has ended")
     }

@@ -42,7 +42,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { connectorInWords } from "../definitions/core/connectorInWords.js"
 import { copyMarksOf } from "../definitions/core/copyMarks.js"
-import { withoutSecrets } from "../definitions/core/secrets.js"
+import { secretsIn, withoutSecrets } from "../definitions/core/secrets.js"
 import { NodeRules } from "../engine/NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
 import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
@@ -57,6 +57,13 @@ const viewOf = ({ name, tenant, value }: Definitions.Defined<Connector>) =>
     const status = tallies.of("connector", tenant, name).status(may)
     return { name, ...connectorInWords(options), options, ...(waitsAfterRestore(value) && { isPausedByRestore: true }), status }
   })
+
+/** For the record of a change. */
+const statesOf = (before: ConnectorOptions | undefined, after: ConnectorOptions | undefined) => {
+  // The record masks a field of this name, so it only tells that a secret has changed.
+  const stateOf = (options?: ConnectorOptions) => options && { ...withoutSecrets(options), secrets: secretsIn(options) }
+  return { before: stateOf(before), after: stateOf(after) }
+}
 
 const conflict = (message: string) => Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
 const hasOwnTopic = (name: string, options: ConnectorOptions) => sentTopicOf(name, options) === ownTopicOf(name)
@@ -122,7 +129,7 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   const isPausedByRestore = options.isPaused === true ? before?.value.isPausedByRestore : undefined
   yield* write(tenantId, Definitions.put(connectors, name, { options, ...run, isPausedByRestore }, before?.revision ?? 0))
   const view = yield* viewOf(yield* found(connectors, tenantId, name))
-  yield* audited(tenantId, "connector-put", name, options.type)
+  yield* audited(tenantId, "connector-put", name, options.type, statesOf(before?.value.options, options))
   return ok(view)
 })
 
@@ -138,7 +145,13 @@ const pause = (isPaused: boolean) =>
     const { name, revision, tenant: tenantId, value } = yield* named(connectors)
     const changed = { ...value, options: { ...value.options, isPaused }, isPausedByRestore: undefined }
     yield* write(tenantId, Definitions.put(connectors, name, changed, revision))
-    yield* audited(tenantId, isPaused ? "connector-pause" : "connector-resume", name)
+    yield* audited(
+      tenantId,
+      isPaused ? "connector-pause" : "connector-resume",
+      name,
+      undefined,
+      statesOf(value.options, changed.options)
+    )
     return done
   })
 
@@ -164,7 +177,7 @@ const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function*
   const endBefore = own && (yield* endOf(own))
   if (own !== undefined) yield* checkConsent(query, lossByDeletion(name, own))
   yield* write(tenantId, Definitions.remove(connectors, name, revision))
-  yield* audited(tenantId, "connector-delete", name)
+  yield* audited(tenantId, "connector-delete", name, undefined, statesOf(value.options, undefined))
   if (own === undefined) return done
   if (query.loss === undefined) {
     // Nobody has consented to the loss of messages that arrive during the deletion.

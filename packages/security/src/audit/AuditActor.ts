@@ -1,6 +1,7 @@
 /**
  * On whose behalf a fiber changes the metadata. A protocol sets it around a request, and the audit trail reads it.
  */
+import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
@@ -11,6 +12,8 @@ export interface AuditActor {
   readonly clientId?: string | undefined
   /** Set once the request has recorded its change in words of its own. */
   isRecorded?: boolean
+  /** The metadata from which the request computes its change, and so the source of the old values. */
+  imageBefore?: Image
 }
 
 export const currentActor = Context.Reference<AuditActor | undefined>("@effectmq/security/currentActor", {

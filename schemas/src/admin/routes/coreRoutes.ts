@@ -161,6 +161,7 @@ export const coreRoutes = {
     body: Users.AddDevicesBody,
     answer: Users.DeviceReport
   }),
+  "DELETE /devices/:name/previous-secret": administrator("Ends the overlap of a device's previous secret", { query }),
   "GET /password-policy": viewer("How the tenant's passwords are hashed", { query, answer: PasswordPolicy }),
   "PUT /password-policy": administrator("Sets that", { scope: "cluster", query, body: PasswordPolicy, answer: PasswordPolicy }),
   "POST /auth/try": administrator("Explains a login step by step", {
@@ -270,6 +271,11 @@ export const coreRoutes = {
   "POST /records/:name": operator("Produces a record; needs the right to write the topic", {
     query,
     body: ProduceBody
+  }),
+
+  "POST /publish": operator("Publishes an MQTT message; needs the right to publish to its topic", {
+    query,
+    body: Messages.PublishBody
   }),
 
   "POST /routing/try": viewer("Where a message would go, and what would stop it; changes nothing", {

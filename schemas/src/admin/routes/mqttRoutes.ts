@@ -1,6 +1,7 @@
 /**
  * The routes of MQTT's sessions and subscriptions.
  */
+import * as Messages from "../Messages.js"
 import * as Queries from "../Queries.js"
 import { operator, viewer } from "../Route.js"
 import * as Sessions from "../Sessions.js"
@@ -13,7 +14,20 @@ export const mqttRoutes = {
   "GET /sessions/:clientId": viewer("One session with its in-flight messages", { query, answer: Sessions.SessionView }),
   "POST /sessions/:clientId/kick": operator("Disconnects the client, keeps the session", { query }),
   "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query, answer: Sessions.SessionCleared }),
+  "GET /sessions/:clientId/messages": viewer("The messages that wait for the client", {
+    query: Queries.WaitingQuery,
+    answer: Messages.WaitingList
+  }),
+  "GET /sessions/:clientId/messages/:id": viewer("One with its payload; needs the right to read its topic", {
+    query,
+    answer: Messages.WaitingView
+  }),
+  "DELETE /sessions/:clientId/messages/:id": operator("Cancels one for this offline client", { query }),
   "DELETE /sessions/:clientId": operator("Disconnects the client and deletes the session", { query }),
+  "GET /disconnects": viewer("When, from where and why a client last left", {
+    query: Queries.DisconnectsQuery,
+    answer: Sessions.DisconnectList
+  }),
   "GET /subscriptions": viewer("Subscriptions of MQTT sessions", {
     query: Queries.SubscriptionsQuery,
     answer: Sessions.SubscriptionList

@@ -115,7 +115,8 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "user role": ["alice viewer"],
   "user delete": ["alice"],
   "user import": ["passwords.txt"],
-  "user devices": ["--count 1000 --prefix sensor-", "sensor-7 --rotate"],
+  "user devices": ["--count 1000 --prefix sensor-", "sensor-7 --rotate --overlap 7d"],
+  "user revoke-previous": ["sensor-7"],
   "user hashing": ["", "--cost 12"],
 
   "acl add": ["allow publish 'sensors/%c/#'", "allow subscribe 'sensors/#' --user alice --for 7d"],
@@ -140,6 +141,8 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
 
   "session list": ["--connected --prefix sensor-"],
   "session show": ["sensor-7"],
+  "session messages": ["sensor-7", "sensor-7 0-1842"],
+  "session cancel": ["sensor-7 0-1842"],
   "session kick": ["sensor-7"],
   "session clear": ["sensor-7"],
   "session delete": ["sensor-7"],
@@ -188,6 +191,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "sealed add": ["topic payments", "filter 'patients/#'"],
   "sealed list": [""],
   "sealed remove": ["topic payments"],
+  changes: ["--limit 20"],
   "audit search": ["--since 24h --kind login-failed"],
   "audit verify": [""],
   mcp: ["--user agent", "--admin https://mq-1:9643 --user agent --allow-publish"],

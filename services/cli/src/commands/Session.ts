@@ -1,17 +1,21 @@
 /**
  * `effectmq session`: MQTT sessions, connected or not.
  */
+import { disconnectText } from "@effectmq/schemas/admin/disconnectText"
+import type { WaitingSummary } from "@effectmq/schemas/admin/Messages"
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../adminClient/AdminClient.js"
+import { type AdminTarget, adminOptions, call } from "../adminClient/AdminClient.js"
+import { failed } from "../CliFailure.js"
 import { yes } from "../options/confirmation.js"
 import * as Flags from "../options/Flags.js"
 import { perform, performConfirmed } from "../adminClient/perform.js"
 import { nameOptions, namesQuery } from "../options/NameOptions.js"
-import { date, done, json, line, list, record, table } from "../output/Output.js"
+import { date, done, json, line, list, payloadOf, record, table } from "../output/Output.js"
 
 const clientId = Flags.argument("client-id", "MQTT client id")
 
@@ -71,9 +75,30 @@ const listSessions = Command.make(
     })
 ).pipe(Command.withDescription("list sessions"))
 
+/** It is undefined also if the broker's release does not record it. */
+const lastDisconnectOf = (target: AdminTarget, clientId: string) =>
+  call(target, "GET /disconnects", { query: { clientId } }).pipe(
+    Effect.map(({ disconnects }) => disconnects.at(0)),
+    Effect.orElseSucceed(() => undefined)
+  )
+
 const showSession = Command.make("show", { clientId, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const session = yield* call(options, "GET /sessions/:clientId", { params: { clientId: options.clientId } })
+    const stored = yield* call(options, "GET /sessions/:clientId", { params: { clientId: options.clientId } }).pipe(
+      Effect.catchIf(
+        ({ status }) => status === 404,
+        (failure) =>
+          Effect.flatMap(lastDisconnectOf(options, options.clientId), (last) =>
+            Effect.fail(
+              last === undefined
+                ? failure
+                : failed(`${failure.message}. It left at ${date(last.atMs)} from ${last.address}: ${disconnectText(last)}`)
+            )
+          )
+      )
+    )
+    const last = stored.lastDisconnect ?? (yield* lastDisconnectOf(options, options.clientId))
+    const session = { ...stored, lastDisconnect: last }
     if (options.json) return yield* json(session)
     yield* record(false, session, [
       ["client id", session.clientId],
@@ -86,7 +111,10 @@ const showSession = Command.make("show", { clientId, ...adminOptions }, (options
       ["queued", session.queued],
       ["dropped", session.dropped],
       ["refused", session.refused],
-      ["since", date(session.sinceMs)]
+      ["since", date(session.sinceMs)],
+      ["last left", date(last?.atMs)],
+      ["left from", last?.address],
+      ["left because", last && disconnectText(last)]
     ])
     const rows = session.subscriptionList.map((each) => [
       each.filter,
@@ -100,7 +128,7 @@ const showSession = Command.make("show", { clientId, ...adminOptions }, (options
     if (inflight.length > 0) yield* line(`\n${table(["in flight", "qos", "topic", "bytes", "state"], inflight)}`)
     if (session.errors.length > 0) yield* line(`\n${table(errorHeads, session.errors.map(errorCells))}`)
   })
-).pipe(Command.withDescription("show one session: subscriptions, messages in flight, the last errors"))
+).pipe(Command.withDescription("show one session: subscriptions, messages in flight, why it last left, the last errors"))
 
 const errorHeads = ["last", "error", "detail", "address", "times"]
 const errorCells = ({ address, atMs, count, detail, what }: ClientError) => [date(atMs), what, detail, address, count]
@@ -112,6 +140,68 @@ const listErrors = Command.make("errors", { ...nameOptions, ...adminOptions }, (
     yield* list(options.json, rows, ["client id", ...errorHeads], (row) => [row.clientId, ...errorCells(row)])
   })
 ).pipe(Command.withDescription("list recent client errors, including refused logins"))
+
+const messageId = Flags.argument("id", "id of a message, from effectmq session messages")
+
+const waitingHeads = ["id", "published", "topic", "qos", "bytes", "publisher", "expires", "sent before"]
+const waitingCells = (message: WaitingSummary) => [
+  message.id,
+  date(message.publishedAtMs),
+  message.topic,
+  message.qos,
+  message.payloadBytes,
+  message.publisher,
+  date(message.expiresAtMs),
+  message.wasSent
+]
+
+const pageSizeMax = 1000
+
+const listWaiting = Command.make(
+  "messages",
+  {
+    clientId,
+    id: Argument.optional(Flags.argument("id", "shows only this message, with its payload")),
+    limit: Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100)),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const { clientId, limit } = options
+      if (Option.isSome(options.id)) {
+        const message = yield* call(options, "GET /sessions/:clientId/messages/:id", {
+          params: { clientId, id: options.id.value }
+        })
+        const { payload, encoding } = payloadOf(message.payloadBase64)
+        return yield* record(options.json, message, [
+          ...waitingCells(message).map((cell, at) => [waitingHeads[at] ?? "", cell] as const),
+          ["payload", encoding === "base64" ? `base64:${payload}` : payload]
+        ])
+      }
+      const messages: Array<WaitingSummary> = []
+      let after: string | undefined
+      do {
+        const query = { limit: Math.min(pageSizeMax, limit - messages.length), after }
+        const page = yield* call(options, "GET /sessions/:clientId/messages", { params: { clientId }, query })
+        messages.push(...page.messages)
+        after = page.next
+      } while (after !== undefined && messages.length < limit)
+      yield* list(options.json, messages, waitingHeads, waitingCells)
+      if (after !== undefined && !options.json) yield* line("There are more: see --limit.")
+    })
+).pipe(Command.withDescription("list the messages that wait for a client, or show one"))
+
+const cancelWaiting = Command.make("cancel", { clientId, id: messageId, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    "DELETE /sessions/:clientId/messages/:id",
+    { params: { clientId: options.clientId, id: options.id } },
+    {
+      loss: `This deletes the message ${options.id} for ${options.clientId} before it is delivered.`,
+      sentence: `Cancelled message ${options.id} for ${options.clientId}.`
+    }
+  )
+).pipe(Command.withDescription("cancel one message that waits for an offline client"))
 
 const clear = Command.make("clear", { clientId, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -183,5 +273,16 @@ const listSlow = Command.make("slow", adminOptions, (options) =>
 
 export const session = Command.make("session").pipe(
   Command.withDescription("manage MQTT sessions"),
-  Command.withSubcommands([listSessions, showSession, kick, clear, deleteSession, listErrors, listSubscriptions, listSlow])
+  Command.withSubcommands([
+    listSessions,
+    showSession,
+    listWaiting,
+    cancelWaiting,
+    kick,
+    clear,
+    deleteSession,
+    listErrors,
+    listSubscriptions,
+    listSlow
+  ])
 )

@@ -24,6 +24,7 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { isLoopback } from "@effectmq/network/sockets/Loopback"
+import * as ChangesFile from "./ChangesFile.js"
 import * as IdentityProviders from "./IdentityProviders.js"
 import { flappingDetector } from "./flappingDetector.js"
 import * as LocalAnonymous from "./LocalAnonymous.js"
@@ -86,7 +87,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, M
     Layer.provideMerge(Bans.layer({ bansHereMax: live.current["auth.localBansMax"] })),
     Layer.provideMerge(Layer.merge(PasswordHash.layer(live.map(passwords)), RecentErrors.layerAudit)),
     Layer.provide(Layer.provide(RecentChanges.layerAudit, AuditLog.layer())),
-    Layer.provideMerge(Layer.merge(RecentErrors.layer, RecentChanges.layer))
+    Layer.provideMerge(Layer.merge(RecentErrors.layer, ChangesFile.layer(live.current)))
   )
 
 /** Tells the node how clients are let in, by the authenticator that it ends up with. */

@@ -5,6 +5,7 @@
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Publisher } from "@effectmq/queues/Queue"
 import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
+import { withoutMqttOrigin } from "../../messages/withoutMqttOrigin.js"
 import { AmqpMessage } from "../../messages/AmqpMessage.js"
 import { replyAddress, replyTakerOf } from "../../publishing/replies.js"
 import type { Exchange } from "../../exchanges/Exchange.js"
@@ -110,7 +111,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
   ): void {
     const { client, peer } = this.session
     const { counters } = peer.context
-    let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
+    let message = withoutMqttOrigin(this.messageOf(scanned.scan(bytes, start, end, this.isAddressed)))
     if (scanned.hasSeveralDataSections)
       message = message.withProperties(withJoinAnnotation(message.properties), message.exchange, message.routingKey)
     const { mayHaveCopies } = scanned

@@ -32,7 +32,7 @@ import { InboundAliases, OutboundAliases } from "./TopicAliases.js"
 import { reportConnack } from "./accessEvents.js"
 import { followRate, limitRate, type RateLimited } from "./limitRate.js"
 import { pauseFor } from "./pauseFor.js"
-import { endedByReason } from "../endedByReason.js"
+import { detailOfClose, endedByReason, needsDetail } from "../endedByReason.js"
 import { withTold } from "../MovedConnection.js"
 import { resumeParser } from "../resumeParser.js"
 
@@ -105,6 +105,7 @@ export abstract class ConnectionMachine
   readonly budget: ConnectionBudget
   /** Why the connection ends, where the broker or a DISCONNECT said so. */
   endedBy: DisconnectReason | undefined = undefined
+  endDetail: string | undefined = undefined
   readonly parser: PacketParser
   /** As they were when it came: what CONNACK tells the client holds as long as the connection. */
   readonly options: MqttOptions
@@ -195,6 +196,7 @@ export abstract class ConnectionMachine
     this.stopWaiting?.()
     this.parser.close()
     const keepsWill = reason !== "certificate-revoked"
+    this.endDetail ??= detailOfClose(reason)
     this.left(this.endedBy ?? (reason === "idle-timeout" ? "keep-alive-timeout" : "connection-lost"), keepsWill)
     this.state = "closing"
   }
@@ -316,6 +318,7 @@ export abstract class ConnectionMachine
       return
     }
     this.endedBy ??= endedByReason(reasonCode)
+    if (needsDetail(this.endedBy)) this.endDetail ??= reasonString
     if (this.endedBy === "taken-over") this.context.counters.takeovers++
     if (this.version === 5) {
       encodeDisconnect(
@@ -410,6 +413,9 @@ export abstract class ConnectionMachine
     if (session === undefined || admission === undefined) return
     this.session = undefined
     admission.tenant.registry.closed(session, this, reason, keepWill, expirySeconds)
+    if (this.accepted && session.lastDisconnect !== undefined)
+      this.context.disconnects?.note(admission.principal.tenant, this.clientId, session.lastDisconnect)
+    if (reason === "keep-alive-timeout") this.tellError("keep-alive timeout", { keepAliveSeconds: this.keepAliveSeconds })
   }
 
   // --- setting up

@@ -1,19 +1,11 @@
 /**
  * What happens to clients, for whoever wants to know: $SYS topics, flapping detection, the admin API.
  */
+import type { Disconnect } from "@effectmq/schemas/admin/Sessions"
 import type { Session } from "./Session.js"
 
-/** Why a connection ended, from a bounded set. */
-export type DisconnectReason =
-  | "normal"
-  | "with-will"
-  | "taken-over"
-  | "kicked"
-  | "keep-alive-timeout"
-  | "protocol-error"
-  | "connection-lost"
-  | "shutdown"
-  | "refused-by-broker"
+/** Why a connection ended, from a bounded set. A node that fails reports no event. */
+export type DisconnectReason = Exclude<Disconnect["reason"], "node-failure">
 
 /** What is known of a client's connection and not of its session. */
 export interface ConnectFacts {

@@ -32,6 +32,7 @@ import { bitOfCause, drop } from "./outbound/Outcomes.js"
 import type { DropCounter, QueueLimit, Receiver } from "./outbound/Receiver.js"
 import { Replay, type ReplayStart } from "./outbound/Replay.js"
 import { returnWaiting } from "./outbound/returnWaiting.js"
+import type { PackedDisconnect } from "./PackedDisconnect.js"
 import { droppingMax, type SessionContext, type SessionOutput } from "./SessionPorts.js"
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { SessionIdentity, StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
@@ -59,6 +60,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   user: string | undefined = undefined
   external: ExternalIdentity | undefined = undefined
   address = ""
+  lastDisconnect: PackedDisconnect | undefined = undefined
   will: Will | undefined = undefined
   /** Names the record of a will that has one though its session is not stored. */
   willOrigin: string | undefined = undefined
@@ -140,7 +142,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   accept(entry: LogEntry, match: Match): void {
-    this.outbound.accept(entry, match)
+    if (this.outbound.cancelled?.delete(entry.source, entry.offset) === true) this.progressMoved()
+    else this.outbound.accept(entry, match)
   }
 
   waitingChanged(by: number): void {
@@ -452,7 +455,21 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   header(): StoredHeader {
     const { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, external, will, connection } = this
-    return { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, external, will, connection }
+    const { lastDisconnect } = this
+    const address = disconnectedAtMs === 0 ? this.address : undefined
+    return {
+      version,
+      incarnation,
+      expirySeconds,
+      createdAtMs,
+      disconnectedAtMs,
+      user,
+      external,
+      will,
+      connection,
+      lastDisconnect,
+      address
+    }
   }
 
   storedSubscription(text: string): StoredSubscription | undefined {
@@ -464,7 +481,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   progress(): StoredProgress {
     this.moved = false
     const { outbound, nextHandOut, inboundUses, replaysByText, context } = this
+    const cancelled = outbound.cancelled?.stored()
     return {
+      ...(cancelled && { cancelled }),
       positions: positionsOf(outbound, context.space.log.sourceCount),
       ...(isOvertaken(outbound, context.space.log) && { isOvertaken: true }),
       nextUse: inboundUses?.nextUse ?? 1,
@@ -487,9 +506,14 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.external = header.external
     this.will = header.will
     this.connection = header.connection
+    this.lastDisconnect = header.lastDisconnect
+    this.address = header.address ?? ""
     const { space } = this.context
     this.nextHandOut = progress?.nextHandOut ?? 1
     if (progress !== undefined && progress.positions.length > 0) this.makeFeed(progress.positions)
+    progress?.cancelled?.forEach((offsets, source) => {
+      for (const offset of offsets) this.outbound.cancel(source, offset)
+    })
     if (progress !== undefined && (progress.nextUse > 1 || progress.uses.length > 0)) {
       this.inbound.restore(progress.nextUse, progress.uses)
     }

@@ -24,6 +24,8 @@ export interface SessionOutput {
   /** What its client published to last, and with which retain flag; "" before the first. */
   readonly lastTopic?: string
   readonly lastRetain?: boolean
+  /** Why the connection has ended, where its `DisconnectReason` does not say it all. */
+  readonly endDetail?: string | undefined
   /** Asks the client to connect again. */
   onShutdown?(): void
   /**

@@ -5,9 +5,9 @@
  *
  * | key                      | value, version 1; 2 of header and progress                                                 |
  * | ------------------------ | ----------------------------------------------------------------------------------------- |
- * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will, 4 external), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection, [string external identity as JSON] |
+ * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will, 4 external, 8 last disconnect, 16 address), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection, [string external identity as JSON], [string `PackedDisconnect`], [string address] |
  * | `f` clientId 0 filter    | u8 version, u8 flags (0-1 QoS, 4 no local, 8 retain as published, 16 has identifier, 32 retained to be sent, 64-128 retain handling), [identifier], count, since of each source, [string filter where it was rewritten] |
- * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention] |
+ * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention, else 0, [count, cancelled offsets of each source]] |
  * | `w` : origin of a will   | u8 version, will, [u8 flags (1 user, 4 external), [string user], [string external]]: it is being published, or will be if the broker ends |
  * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source] |
  *
@@ -19,6 +19,7 @@
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
  * Records that were stored before 0.7.1 lack the optional last part of progress and of the checkpoint.
+ * Release 0.10.0 ignores the last disconnect, the address and the cancelled offsets. So messages can be cancelled only once an upgrade is finished.
  */
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
@@ -27,6 +28,7 @@ import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import type { ProtocolVersion, Will } from "../../codec/Packets.js"
 import { retainedSource } from "./outbound/Delivery.js"
+import type { PackedDisconnect } from "./PackedDisconnect.js"
 import type { StoredUse } from "./InboundQos2.js"
 
 export interface SessionIdentity {
@@ -50,6 +52,9 @@ export interface StoredHeader {
   readonly will: Will | undefined
   /** How many connections the session has had: the will is of the last of them. */
   readonly connection: number
+  readonly lastDisconnect?: PackedDisconnect | undefined
+  /** Of the connected client. It tells where the client was if its node fails. */
+  readonly address?: string | undefined
 }
 
 /** A will apart from its session. */
@@ -108,6 +113,8 @@ export interface StoredProgress {
   readonly replays: ReadonlyArray<StoredReplay>
   /** Retention had removed messages at one of the positions before the session read them. */
   readonly isOvertaken?: boolean
+  /** By source, the offsets of the waiting messages that an administrator has cancelled. */
+  readonly cancelled?: ReadonlyArray<ReadonlyArray<number>>
 }
 
 export type SessionKey =
@@ -268,7 +275,11 @@ export const encodeHeader = (header: StoredHeader): Buffer => {
   const writer = begin(headerVersion)
   writer.uint8(header.version)
   writer.uint8(
-    (header.user === undefined ? 0 : 1) | (header.will === undefined ? 0 : 2) | (header.external === undefined ? 0 : 4)
+    (header.user === undefined ? 0 : 1) |
+      (header.will === undefined ? 0 : 2) |
+      (header.external === undefined ? 0 : 4) |
+      (header.lastDisconnect === undefined ? 0 : 8) |
+      (header.address === undefined ? 0 : 16)
   )
   writer.varlong(header.incarnation)
   writer.varlong(header.expirySeconds)
@@ -278,6 +289,8 @@ export const encodeHeader = (header: StoredHeader): Buffer => {
   if (header.will !== undefined) putWill(writer, header.will)
   writer.varlong(header.connection)
   if (header.external !== undefined) putString(writer, JSON.stringify(header.external))
+  if (header.lastDisconnect !== undefined) putString(writer, header.lastDisconnect)
+  if (header.address !== undefined) putString(writer, header.address)
   return writer.copy()
 }
 
@@ -285,7 +298,7 @@ export const decodeHeader = (value: Uint8Array): StoredHeader => {
   const { reader, layout } = openUpTo(value, headerVersion)
   const version = reader.uint8() as ProtocolVersion
   const flags = reader.uint8()
-  const header = {
+  const header: { -readonly [K in keyof StoredHeader]: StoredHeader[K] } = {
     version,
     incarnation: reader.varlong(),
     expirySeconds: reader.varlong(),
@@ -295,7 +308,10 @@ export const decodeHeader = (value: Uint8Array): StoredHeader => {
     will: (flags & 2) === 0 ? undefined : getWill(reader),
     connection: layout < 2 ? 0 : reader.varlong()
   }
-  return (flags & 4) === 0 ? header : { ...header, ...getExternal(reader, flags) }
+  if ((flags & 4) !== 0) header.external = getExternal(reader, flags).external
+  if ((flags & 8) !== 0) header.lastDisconnect = getString(reader)
+  if ((flags & 16) !== 0) header.address = getString(reader)
+  return header
 }
 
 export const encodeWill = (will: StoredWill): Buffer => {
@@ -405,7 +421,12 @@ export const encodeProgress = (progress: StoredProgress): Buffer => {
     writer.varlong(position)
     writer.varlong(until)
   }
-  if (progress.isOvertaken === true) writer.uint8(1)
+  const { cancelled, isOvertaken = false } = progress
+  if (isOvertaken || cancelled !== undefined) writer.uint8(isOvertaken ? 1 : 0)
+  if (cancelled !== undefined) {
+    writer.unsignedVarint(cancelled.length)
+    for (const offsets of cancelled) putNumbers(writer, offsets)
+  }
   return writer.copy()
 }
 
@@ -426,7 +447,12 @@ export const decodeProgress = (value: Uint8Array): StoredProgress => {
     replays.push({ filter: getString(reader), position: reader.varlong(), until: reader.varlong() })
   }
   const progress = { positions, nextUse, uses: orNone(uses), nextHandOut, inflight: orNone(inflight), replays: orNone(replays) }
-  return reader.remaining > 0 && reader.uint8() === 1 ? { ...progress, isOvertaken: true } : progress
+  if (reader.remaining === 0) return progress
+  const marked = reader.uint8() === 1 ? { ...progress, isOvertaken: true } : progress
+  if (reader.remaining === 0) return marked
+  const cancelled: Array<Array<number>> = []
+  for (let left = reader.unsignedVarint(); left > 0; left--) cancelled.push(getNumbers(reader))
+  return { ...marked, cancelled }
 }
 
 export const encodeCheckpoint = (positions: ReadonlyArray<number>, released: ReadonlyArray<number> = []): Buffer => {

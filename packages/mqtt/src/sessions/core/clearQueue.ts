@@ -11,7 +11,7 @@ import type { Session } from "./Session.js"
 export const clearQueue = (session: Session): number => {
   const { context, durable, outbound } = session
   const waiting = outbound.takeFromQueue(() => true)
-  const missed = outbound.feed?.clear() ?? 0
+  const missed = outbound.clearFeed()
   const inflight = outbound.inflightCount
   if (session.client === undefined) outbound.withdraw(() => false)
   // A restart must not bring them back.

@@ -78,11 +78,22 @@ const shownUrl = (text: string, keepsPath: boolean): string => {
 }
 
 /** A value that is only a reference is shown as it is. */
-export const withoutSecrets = (options: ConnectorOptions): ConnectorOptions =>
+const shownSecret = (text: string, field: Field): string => {
+  if (isReference(text)) return text
+  return field === "text" ? hidden : shownUrl(text.replace(references, hidden), field === "url")
+}
+
+export const withoutSecrets = (options: ConnectorOptions): ConnectorOptions => mapSecrets(options, shownSecret)
+
+/** The values that `withoutSecrets` hides wholly or in part. It is undefined if there are none. */
+export const secretsIn = (options: ConnectorOptions): ReadonlyArray<string> | undefined => {
+  const found: Array<string> = []
   mapSecrets(options, (text, field) => {
-    if (isReference(text)) return text
-    return field === "text" ? hidden : shownUrl(text.replace(references, hidden), field === "url")
+    if (shownSecret(text, field).includes(hidden)) found.push(text)
+    return text
   })
+  return found.length === 0 ? undefined : found
+}
 
 export const referencesIn = (options: ConnectorOptions): ReadonlyArray<SecretReference> => {
   const found = new Map<string, SecretReference>()

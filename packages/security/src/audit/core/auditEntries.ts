@@ -3,6 +3,7 @@
  * definition that is added later shows its name and nothing else.
  */
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
+import { changedValueText } from "@effectmq/schemas/admin/Changes"
 import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -15,7 +16,8 @@ type Change = Pick<TrailEntry, "action" | "detail" | "target">
 export const entryOfEvent = (event: AuditEvent): readonly [AuditChainName, TrailEntry] => {
   const { kind } = event
   if (kind === "admin-change") {
-    const { by, change: action, detail, target, tenant } = event
+    const { by, change: action, target, tenant, values = [] } = event
+    const detail = [event.detail ?? [], values.map(changedValueText)].flat().join("; ") || undefined
     return ["changes", { kind, tenant, by, action, target, detail }]
   }
   // Clients cause these.

@@ -21,6 +21,7 @@ import type { RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"
 import type { SlicedWork } from "@effectmq/messaging/scheduling/Slices"
 import type { LogEntry, Match, MessageGroup } from "@effectmq/messaging/subscribers/Subscriber"
 import { Delivery, handOutGate, notStored, progressGate, release, retainedSource, wasSent } from "./Delivery.js"
+import { CancelledMessages } from "./CancelledMessages.js"
 import { DeliveryQueue } from "./DeliveryQueue.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { HistorySubscriptions } from "../HistorySubscriptions.js"
@@ -40,6 +41,7 @@ export class Outbound implements SlicedWork {
   output: SessionOutput | undefined = undefined
   /** The feed from the log, in a durable session. */
   feed: LogFeed<Match> | undefined = undefined
+  cancelled: CancelledMessages | undefined = undefined
   histories: HistorySubscriptions | undefined = undefined
   /** It stays set, because messages may still wait for a subscription that has ended. */
   checksEachMessage = false
@@ -63,7 +65,8 @@ export class Outbound implements SlicedWork {
   }
 
   get queuedCount(): number {
-    return (this.queue?.size ?? 0) + (this.feed?.waitingCount ?? 0)
+    // After a restart, the feed may not have counted the cancelled messages yet.
+    return (this.queue?.size ?? 0) + Math.max(0, (this.feed?.waitingCount ?? 0) - (this.cancelled?.count() ?? 0))
   }
 
   get replaying(): boolean {
@@ -460,16 +463,35 @@ export class Outbound implements SlicedWork {
     this.inflight = undefined
     this.takeFromQueue(() => true)
     this.replays = undefined
-    this.feed?.clear()
+    this.clearFeed()
     this.feed = undefined
+  }
+
+  /** Drops what waits in the log, and returns how many messages that were. */
+  clearFeed(): number {
+    const cancelledCount = this.cancelled?.count() ?? 0
+    this.cancelled?.clear()
+    this.cancelled = undefined
+    return Math.max(0, (this.feed?.clear() ?? 0) - cancelledCount)
+  }
+
+  /** The feed's entry at this place will not be sent. */
+  cancel(source: number, offset: number): void {
+    if (this.feed === undefined) return
+    this.cancelled ??= new CancelledMessages(this.feed, this.context.counters.totals)
+    this.cancelled.add(source, offset)
   }
 
   /** Before a client is attached: what is on the way and may not be read any more is let go. */
   withdraw(mayRead: (topic: string) => boolean): void {
-    const isDenied = ({ message }: Delivery) => message !== undefined && !mayRead(message.topic)
-    for (const delivery of this.takeFromQueue(isDenied)) this.settle(delivery)
+    this.discard(({ message }) => message !== undefined && !mayRead(message.topic))
+  }
+
+  /** Lets go of these deliveries, whether they are queued or in flight. No client must be attached. */
+  discard(isDiscarded: (delivery: Delivery) => boolean): void {
+    for (const delivery of this.takeFromQueue(isDiscarded)) this.settle(delivery)
     for (const delivery of this.inOrder()) {
-      if (delivery.state === "releasing" || delivery.state === "released" || !isDenied(delivery)) continue
+      if (delivery.state === "releasing" || delivery.state === "released" || !isDiscarded(delivery)) continue
       // What an earlier connection took at QoS 2 has an identifier there, which the client has to let go of.
       if (delivery.qos === 2 && wasSent(delivery)) delivery.state = "releasing"
       else this.complete(delivery)
