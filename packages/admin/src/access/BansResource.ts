@@ -7,12 +7,14 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { banKey, nameKey } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { tenantRoleOf } from "@effectmq/security/acl/Roles"
+import { Bans } from "@effectmq/security/Bans"
+import { findBan } from "@effectmq/security/login/Rights"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AdminCaller, mayAs } from "../AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
-import { audited, badRequest, done, ofMetadata, ok, okList, pathPart, tenant } from "../http/AdminRequest.js"
+import { audited, badRequest, done, knownTenant, ofMetadata, ok, okList, pathPart, tenant } from "../http/AdminRequest.js"
 import { firstOf } from "../http/NamePages.js"
 import { handle } from "../http/handle.js"
 
@@ -42,6 +44,13 @@ const listBans = handle(coreRoutes, "GET /bans", function* () {
   return yield* okList(items)
 })
 
+const matchBan = handle(coreRoutes, "GET /bans/match", function* (request) {
+  const { address = "", clientId, tenant: tenantId, user } = yield* request.query()
+  const subject = { tenant: yield* knownTenant(tenantId), clientId, user, address }
+  const found = findBan(yield* Bans, subject, yield* Clock.currentTimeMillis)
+  return ok({ ban: found && { kind: found.kind, value: found.value, reason: found.reason, untilMs: found.untilMs } })
+})
+
 const putBan = handle(coreRoutes, "PUT /bans/:kind/:value", function* (request) {
   const which = yield* ban
   yield* checkMayBan(which)
@@ -60,4 +69,4 @@ const deleteBan = handle(coreRoutes, "DELETE /bans/:kind/:value", function* () {
   return done
 })
 
-export const handlers = [listBans, putBan, deleteBan]
+export const handlers = [listBans, matchBan, putBan, deleteBan]

@@ -206,6 +206,10 @@ export const coreRoutes = {
     answer: Acl.ShutOut
   }),
   "GET /bans": viewer("Active bans", { query, answer: Bans.BanList }),
+  "GET /bans/match": viewer("The ban that keeps a client out", {
+    query: Schema.Struct({ ...query.fields, clientId: text, user: text, address: text }),
+    answer: Bans.BanMatch
+  }),
   "PUT /bans/:kind/:value": operator("Bans a user, clientId, address or pattern", { query, body: Bans.PutBanBody, answer: Ban }),
   "DELETE /bans/:kind/:value": operator("Lifts a ban", { query }),
 

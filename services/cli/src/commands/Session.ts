@@ -1,6 +1,7 @@
 /**
  * `effectmq session`: MQTT sessions, connected or not.
  */
+import type { BanMatch } from "@effectmq/schemas/admin/Bans"
 import { disconnectText } from "@effectmq/schemas/admin/disconnectText"
 import type { WaitingSummary } from "@effectmq/schemas/admin/Messages"
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
@@ -100,6 +101,8 @@ const showSession = Command.make("show", { clientId, ...adminOptions }, (options
     const last = stored.lastDisconnect ?? (yield* lastDisconnectOf(options, options.clientId))
     const session = { ...stored, lastDisconnect: last }
     if (options.json) return yield* json(session)
+    const client = { clientId: session.clientId, user: session.user ?? undefined, address: session.address ?? last?.address }
+    const { ban } = yield* Effect.orElseSucceed(call(options, "GET /bans/match", { query: client }), (): BanMatch => ({}))
     yield* record(false, session, [
       ["client id", session.clientId],
       ["user", session.user],
@@ -114,7 +117,8 @@ const showSession = Command.make("show", { clientId, ...adminOptions }, (options
       ["since", date(session.sinceMs)],
       ["last left", date(last?.atMs)],
       ["left from", last?.address],
-      ["left because", last && disconnectText(last)]
+      ["left because", last && disconnectText(last)],
+      ["banned", ban === undefined ? false : `${ban.kind} ${ban.value}, ${ban.untilMs === undefined ? "for ever" : `until ${date(ban.untilMs)}`}`]
     ])
     const rows = session.subscriptionList.map((each) => [
       each.filter,
