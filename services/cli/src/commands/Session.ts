@@ -118,7 +118,12 @@ const showSession = Command.make("show", { clientId, ...adminOptions }, (options
       ["last left", date(last?.atMs)],
       ["left from", last?.address],
       ["left because", last && disconnectText(last)],
-      ["banned", ban === undefined ? false : `${ban.kind} ${ban.value}, ${ban.untilMs === undefined ? "for ever" : `until ${date(ban.untilMs)}`}`]
+      [
+        "banned",
+        ban === undefined
+          ? false
+          : `${ban.kind} ${ban.value}, ${ban.untilMs === undefined ? "for ever" : `until ${date(ban.untilMs)}`}`
+      ]
     ])
     const rows = session.subscriptionList.map((each) => [
       each.filter,
