@@ -327,7 +327,7 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await page.getByText("Change the SQL").click()
     await page.locator("textarea[name=sql]").fill('SELECT * FROM "b/#"')
     await click("Save")
-    await answer("Change the SQL of hot?", "Change rule")
+    await answer("Change the rule hot?", "Change rule")
     expect(await admin.call("GET", "rules/hot")).toMatchObject({ sql: 'SELECT * FROM "b/#"', actions })
   })
 

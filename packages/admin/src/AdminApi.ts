@@ -183,6 +183,7 @@ const look =
       Effect.map(({ body, headers, status }) =>
         // A spread would decode the whole text.
         Object.assign(answerOfBytes(status, body._tag === "Uint8Array" ? body.body : Buffer.alloc(0)), {
+          stale: headers[staleHeader],
           warning: headers[warningHeader]
         })
       ),

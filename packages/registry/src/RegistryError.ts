@@ -18,6 +18,7 @@ const codes = {
   CompatibilityNotSet: 40408,
   ModeNotSet: 40409,
   IncompatibleSchema: 40901,
+  Exists: 412,
   InvalidSchema: 42201,
   InvalidVersion: 42202,
   InvalidCompatibility: 42203,

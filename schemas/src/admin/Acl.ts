@@ -101,7 +101,13 @@ export const AclVerdict = Schema.Struct({
 export type AclVerdict = typeof AclVerdict.Type
 
 /** A rule as it would be put, in place of the one with `id` where there is one. `before` or `after` replaces `position`. */
-export const TryRuleBody = Schema.Struct({ ...PutAclBody.fields, ...MoveAclBody.fields, id: Schema.optional(Schema.String) })
+export const TryRuleBody = Schema.Struct({
+  ...PutAclBody.fields,
+  ...MoveAclBody.fields,
+  id: Schema.optional(Schema.String),
+  /** Tries the deletion of the rule with `id` instead. */
+  isDeleted: Schema.optional(Schema.Boolean)
+})
 export type TryRuleBody = typeof TryRuleBody.Type
 
 /** What a client has now and would lose. */

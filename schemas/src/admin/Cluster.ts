@@ -62,6 +62,8 @@ export const ClusterNode = Schema.Struct({
   fenced: Schema.Boolean,
   /** Present while the node gets no shard groups back because of this failure. */
   probation: Schema.optional(NodeFailure),
+  /** Present from a drain until its cancellation. `drained`: the node serves no shard group, and none of its replicas is still to move. */
+  drain: Schema.optional(Schema.Literals(["draining", "drained"])),
   /** Absent where nodes share nothing, and until it has registered. */
   roles: Schema.optional(Schema.Array(NodeRole)),
   /** What is there and on no other node; absent where nodes share nothing. */

@@ -14,6 +14,8 @@ export const WatchEvent = Schema.Struct({
   status: Schema.Int,
   /** The header `effectmq-warning` of that answer. */
   warning: Schema.optionalKey(Schema.String),
+  /** Its header `effectmq-stale`. */
+  stale: Schema.optionalKey(Schema.String),
   body: Schema.optionalKey(Schema.Unknown)
 })
 export type WatchEvent = typeof WatchEvent.Type

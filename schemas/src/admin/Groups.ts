@@ -65,6 +65,15 @@ export type GroupView = typeof GroupView.Type
 
 const offset = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
+/** A line of a preview that the caller has confirmed. */
+export const ConfirmedOffset = Schema.Struct({
+  topic: Schema.String,
+  partition: offset,
+  offset: Schema.NullOr(offset),
+  newOffset: offset
+})
+export type ConfirmedOffset = typeof ConfirmedOffset.Type
+
 /** Exactly one of `to`, `timeMs` and `shift` is given. An offset outside of a partition becomes its first or its end offset. */
 export const ResetGroupBody = Schema.Struct({
   /** Only this topic, even if the group has not read it yet. Absent: all topics that the group has offsets in. */
@@ -76,7 +85,9 @@ export const ResetGroupBody = Schema.Struct({
   /** The first record that is not older than this time, in milliseconds since 1970. */
   timeMs: Schema.optional(offset),
   /** Is added to each committed offset. A partition without one is left out. */
-  shift: Schema.optional(Schema.Int)
+  shift: Schema.optional(Schema.Int),
+  /** The preview of this reset. The reset then sets exactly these offsets, and is refused if the group has moved since. */
+  confirmed: Schema.optional(Schema.Array(ConfirmedOffset))
 })
 export type ResetGroupBody = typeof ResetGroupBody.Type
 

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import { NumberText } from "../json/fields.js"
 import { ConnectionProtocol } from "./Connections.js"
 import { watchesMax } from "./Events.js"
+import { recordFormats } from "./recordFormats.js"
 import { traceSecondsMax } from "./Trace.js"
 import { defaultTenant } from "../Ids.js"
 import * as Schema from "effect/Schema"
@@ -24,6 +25,12 @@ export const TenantQuery = Schema.Struct({ tenant })
 
 /** `loss=accept` is the caller's consent to the loss that the refusal `ConsentRequired` has described. */
 export const ConsentQuery = Schema.Struct({ tenant, loss: Schema.optional(Schema.Literal("accept")) })
+
+/** `confirmed` is the number of messages whose loss the caller's user has agreed to. If there are more, the request needs `loss=accept`. */
+export const CountedLossQuery = Schema.Struct({
+  ...ConsentQuery.fields,
+  confirmed: Schema.optional(NumberText.check(Schema.isInt(), Schema.isGreaterThanOrEqualTo(0)))
+})
 
 /** What a client adds to a query: nothing at first, and the consent when it repeats the request. */
 export type Consent = { readonly loss?: "accept" }
@@ -106,7 +113,14 @@ export const BacklogQuery = Schema.Struct({ tenant, limit: limit(10, 1000) })
 
 export const ChangesQuery = Schema.Struct({ limit: limit(100, 1000) })
 
-export const DelayedQuery = Schema.Struct({ tenant, limit: limit(100, namesMax) })
+export const DelayedQuery = Schema.Struct({
+  tenant,
+  /** An MQTT topic filter. */
+  filter: Schema.optional(Schema.String),
+  /** The last message of the page before, as `<dueMs>,<id>`. */
+  after: Schema.optional(Schema.String.check(Schema.isPattern(/^[\d.]+,.+$/, { message: "expected <dueMs>,<id>" }))),
+  limit: limit(100, namesMax)
+})
 
 export const BindingsQuery = Schema.Struct({
   tenant,
@@ -144,6 +158,9 @@ export const BrowseQuery = Schema.Struct({
   end: Schema.Literals(["newest", "oldest"]).pipe(Schema.withDecodingDefaultType(Effect.succeed("newest" as const))),
   /** Text in the key, a header or the value, decoded or not. */
   contains: page.contains,
+  /** How the caller shows keys and values. `contains` then also finds the text that it shows. */
+  keysAs: Schema.optional(Schema.Literals(recordFormats)),
+  valuesAs: Schema.optional(Schema.Literals(recordFormats)),
   /** Only records with exactly this key, as text or decoded to JSON. A record may match `keyHex` instead. */
   key: Schema.optional(Schema.String),
   /** Only records with exactly one of these keys, in hexadecimal and separated by commas. */

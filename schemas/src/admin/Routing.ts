@@ -33,6 +33,8 @@ export const TryRouteBody = Schema.Struct({
   key: optional(name),
   retain: optional(Schema.Boolean),
   ...contentFields,
+  /** With AMQP, a value keeps its JSON type, which a binding compares. The other protocols get it as JSON text. */
+  headers: optional(Schema.Record(Schema.String, Schema.Unknown)),
   ...publisherFields
 })
 export type TryRouteBody = typeof TryRouteBody.Type
@@ -78,6 +80,8 @@ export const AmqpTrial = Schema.Struct({
   exchange: Schema.String,
   routingKey: Schema.String,
   headers: Schema.Record(Schema.String, Schema.String),
+  /** The headers as a JSON object, if they are not all text. */
+  headersJson: optional(Schema.String),
   payloadBytes: NonNegativeInt,
   /** Absent: rights are not checked. */
   publisher: optional(TrialPublisher),

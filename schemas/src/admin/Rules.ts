@@ -65,6 +65,21 @@ export const ConnectorView = Schema.Struct({
 })
 export type ConnectorView = typeof ConnectorView.Type
 
+/** The offsets of one partition of a connector's dead-letter topic. */
+export const ResendBody = Schema.Struct({ partition: count, fromOffset: Schema.optional(count), beforeOffset: count })
+export type ResendBody = typeof ResendBody.Type
+
+export const Resent = Schema.Struct({
+  sent: Schema.Int,
+  /** These were rejected again, and are new dead letters. */
+  rejected: Schema.Int,
+  /** These stay where they are: they belong to another job, or are parts of a message that is too large for one record. */
+  kept: Schema.Int,
+  /** A request works for a few seconds. Until this is `beforeOffset`, the next one continues here. */
+  nextOffset: Schema.Int
+})
+export type Resent = typeof Resent.Type
+
 export const TryRuleBody = Schema.Struct({
   /** A stored rule, or else `sql` and `actions`. */
   rule: Schema.optional(Schema.String),

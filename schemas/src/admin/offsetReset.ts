@@ -1,7 +1,7 @@
 /**
  * The arithmetic and the wording of a reset of offsets, which Kafka's and RocketMQ's groups, the command line and the dashboard share.
  */
-import type { OffsetChange, ResetGroupBody } from "./Groups.js"
+import type { ConfirmedOffset, OffsetChange, ResetGroupBody } from "./Groups.js"
 
 type Position = Pick<OffsetChange, "offset" | "startOffset" | "endOffset">
 
@@ -24,6 +24,31 @@ export const offsetAfterReset = ({ shift = 0, to }: Pick<ResetGroupBody, "shift"
 
 /** The number of records that the group skips, or a negative number of records that it reads again. */
 export const skippedBy = (change: OffsetChange): number => change.newOffset - Math.min(nextOffsetOf(change), change.endOffset)
+
+/** The field `confirmed` of the reset that follows this preview. */
+export const confirmationOf = (preview: ReadonlyArray<OffsetChange>): ReadonlyArray<ConfirmedOffset> =>
+  preview.map(({ newOffset, offset, partition, topic }) => ({ topic, partition, offset, newOffset }))
+
+/** The planned changes with the new offsets that were confirmed, or the reason why the preview no longer holds. */
+export const asConfirmed = (
+  planned: ReadonlyArray<OffsetChange>,
+  confirmed: ReadonlyArray<ConfirmedOffset> | undefined
+): ReadonlyArray<OffsetChange> | string => {
+  if (confirmed === undefined) return planned
+  const outdated = (what: string) => `${what} changed since the preview, so nothing was reset: preview it again`
+  const byPartition = new Map(confirmed.map((one) => [`${one.partition} ${one.topic}`, one]))
+  if (byPartition.size !== planned.length) return outdated("the group's partitions have")
+  const changes: Array<OffsetChange> = []
+  for (const change of planned) {
+    const { endOffset, offset, partition, startOffset, topic } = change
+    const seen = byPartition.get(`${partition} ${topic}`)
+    if (seen === undefined || seen.offset !== offset || seen.newOffset > endOffset)
+      return outdated(`the offset in partition ${partition} of ${topic} has`)
+    // Retention may have deleted the confirmed record meanwhile.
+    changes.push({ ...change, newOffset: Math.max(seen.newOffset, startOffset) })
+  }
+  return changes
+}
 
 const counted = (value: number, noun: string): string => `${value.toLocaleString("en")} ${noun}${value === 1 ? "" : "s"}`
 

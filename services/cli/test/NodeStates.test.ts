@@ -2,7 +2,8 @@
 import { AddNodeBody, ClusterNode, type NodeReport } from "@effectmq/schemas/admin/Cluster"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
-import { notReplaced, remarksOn, stateOf } from "../src/output/NodeStates.js"
+import { nodeStateOf as stateOf } from "@effectmq/schemas/admin/nodeState"
+import { notReplaced, remarksOn } from "../src/output/NodeStates.js"
 
 const report: NodeReport = {
   nodeId: 1,

@@ -2,7 +2,7 @@
  * The clients of Kafka, AMQP and RocketMQ that are connected: who, from where, since when; and their connections ended.
  */
 import type { ConnectionProtocol, ConnectionSummary, ConnectionList } from "@effectmq/schemas/admin/Connections"
-import { useState } from "preact/hooks"
+import { useFilter } from "./address.js"
 import { call } from "./api.js"
 import { Act } from "./ask.js"
 import { useLive } from "./live.js"
@@ -21,7 +21,7 @@ export const ConnectedClients = ({
   readonly sought: string
   readonly details?: string
 }) => {
-  const [text, setText] = useState(sought)
+  const [text, setText] = useFilter("contains", sought)
   const connections = useLive<ConnectionList>(["connections"], { protocol, contains: useSettled(text), limit })
   return (
     <>

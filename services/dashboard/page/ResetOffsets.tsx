@@ -2,11 +2,11 @@
  * The form that resets the offsets of a consumer group, for Kafka and RocketMQ. It shows how each offset would move, and asks.
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
+import { confirmationOf, resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
 import { call } from "./api.js"
 import { ask } from "./ask.js"
 import { useMayChange } from "./rights.js"
-import { count, number, short } from "./text.js"
+import { count, number, short, timeMsOf } from "./text.js"
 import { Form, InputField, Name, Table } from "./ui.js"
 
 const changesShownMax = 100
@@ -15,8 +15,8 @@ const targetOf = (text: string): ResetGroupBody => {
   if (text === "earliest" || text === "latest") return { to: text }
   if (/^\d{1,15}$/.test(text)) return { to: Number(text) }
   if (/^[+-]\d{1,15}$/.test(text)) return { shift: Number(text) }
-  const timeMs = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d/.test(text) ? Date.parse(text.replace(" ", "T")) : Number.NaN
-  if (timeMs >= 0) return { timeMs }
+  const timeMs = timeMsOf(text)
+  if (timeMs !== undefined) return { timeMs }
   throw new Error("expected earliest, latest, an offset, a shift such as +1 or -100, or a time such as 2026-01-31 12:00")
 }
 
@@ -42,7 +42,7 @@ const Preview = ({ changes }: { readonly changes: ReadonlyArray<OffsetChange> })
       {changes.length > changesShownMax
         ? `Not shown: ${count(changes.length - changesShownMax, "partition")} with smaller changes. `
         : ""}
-      The numbers change if records arrive meanwhile. The old offsets are not kept.
+      Exactly these offsets are set, unless the group moves meanwhile. The old offsets are not kept.
     </p>
   </>
 )
@@ -69,7 +69,7 @@ export const ResetOffsets = ({ done, group, hasMembers, topics }: ResetProps) =>
       label: "Reset offsets",
       question: `Reset the offsets of ${short(group[1])}? ${resetSummary(changes)}`,
       details: <Preview changes={changes} />,
-      act: () => call([...group, "reset"], { method: "POST", body }),
+      act: () => call([...group, "reset"], { method: "POST", body: { ...body, confirmed: confirmationOf(changes) } }),
       done
     })
   }

@@ -45,9 +45,9 @@ export const replaceAddress = (url: string): void => {
   follow()
 }
 
-/** The address of the current page in a tenant. */
-export const inTenant = (name: string): string =>
-  `${location.pathname}${name === "default" ? "" : `?${new URLSearchParams({ tenant: name })}`}#/${address.value.place}`
+/** The address of a page in a tenant, by default of the current one. */
+export const inTenant = (name: string, place = address.value.place): string =>
+  `${location.pathname}${name === "default" ? "" : `?${new URLSearchParams({ tenant: name })}`}#/${place}`
 
 export const switchTenant = (name: string): void => {
   history.pushState(null, "", inTenant(name))

@@ -80,6 +80,8 @@ interface CallOptions {
   readonly body?: unknown
   readonly query?: Query
   readonly mustBeNew?: boolean
+  /** The header `Prefer`. */
+  readonly prefer?: string
 }
 
 /** Checks and previews are sent with POST, but change nothing. */
@@ -88,7 +90,7 @@ const isChange = (method: string, path: ReadonlyArray<string>): boolean =>
 
 export const call = async <A>(
   path: ReadonlyArray<string>,
-  { method = "GET", body, query, mustBeNew }: CallOptions = {}
+  { method = "GET", body, query, mustBeNew, prefer }: CallOptions = {}
 ): Promise<A> => {
   if (path.some(isDotSegment)) throw new Refused(400, "the names . and .. cannot be used in a URL")
   const request = {
@@ -96,7 +98,8 @@ export const call = async <A>(
     headers: {
       ...authorization(),
       ...(body === undefined ? {} : { "content-type": "application/json" }),
-      ...(mustBeNew === true ? { "if-none-match": "*" } : {})
+      ...(mustBeNew === true ? { "if-none-match": "*" } : {}),
+      ...(prefer === undefined ? {} : { prefer })
     },
     ...(body === undefined ? {} : { body: stringifyWithBigInts(body) })
   }
@@ -120,3 +123,7 @@ export const call = async <A>(
   if (response.status === 401 && path[0] !== "sign-in") signInWanted.value = true
   throw new Refused(response.status, refusalOf(response.status, answer), fieldsOf(answer).error)
 }
+
+/** The object at a path, or undefined if there is none. */
+export const find = <A>(path: ReadonlyArray<string>): Promise<A | undefined> =>
+  call<A>(path).catch((error) => (error instanceof Refused && error.status === 404 ? undefined : Promise.reject(error)))

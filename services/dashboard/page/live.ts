@@ -22,6 +22,15 @@ import {
 /** Why nothing new comes; undefined while it does. */
 export const silence = signal<string | undefined>(undefined)
 
+/** Why an answer may lack a part of the cluster, by the path that is watched. */
+export const gapsByPath = signal<ReadonlyMap<string, string>>(new Map())
+
+const noteGap = (path: string, gap: string | undefined): void => {
+  if (gapsByPath.peek().get(path) === gap) return
+  const others = [...gapsByPath.peek()].filter(([other]) => other !== path)
+  gapsByPath.value = new Map(gap === undefined ? others : [...others, [path, gap]])
+}
+
 /** How many parts of the page wait for their first answer. */
 export const unanswered = signal(0)
 
@@ -54,8 +63,10 @@ let isPlanned = false
 const refusal = (status: number, error: string): Answer =>
   status === 404 ? { data: undefined, error, isMissing: true } : { error }
 
-const tell = ({ body, status, warning, watch }: WatchEvent): void => {
-  if (listenersByPath.has(watch)) addWarning(warning)
+const tell = ({ body, stale, status, warning, watch }: WatchEvent): void => {
+  if (!listenersByPath.has(watch)) return
+  addWarning(warning)
+  noteGap(watch, stale)
   if (status === 401) signInWanted.value = true
   const answer = status < 300 ? { data: body } : refusal(status, refusalOf(status, body))
   for (const listener of listenersByPath.get(watch) ?? []) listener(answer)
@@ -155,6 +166,7 @@ const watch = (path: string, listener: Listener): (() => void) => {
     listeners.delete(listener)
     if (listeners.size > 0) return
     listenersByPath.delete(path)
+    noteGap(path, undefined)
     reopen()
   }
 }

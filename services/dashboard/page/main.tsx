@@ -6,7 +6,7 @@ import { useEffect, useRef, useState } from "preact/hooks"
 import { address, pageKey } from "./address.js"
 import { signInWanted, warnings } from "./api.js"
 import { keepFocus } from "./focus.js"
-import { silence } from "./live.js"
+import { gapsByPath, silence } from "./live.js"
 import { Asked } from "./ask.js"
 import { finding, places, type Route, unlisted } from "./places.js"
 import { Needs } from "./rights.js"
@@ -14,6 +14,7 @@ import { SignedInAs, SignIn, useCaller } from "./signIn.js"
 import { finishSignOn } from "./signOn.js"
 import { InKnownTenant, namedTenant, TenantChoice } from "./tenancy.js"
 import { short, visible } from "./text.js"
+import { Notice } from "./ui.js"
 import { WhenLoaded } from "./WhenLoaded.js"
 
 const icon = new URL("./icon.svg", import.meta.url).href
@@ -115,10 +116,11 @@ const App = () => {
             {silence.value}
           </p>
         )}
+        {[...new Set(gapsByPath.value.values())].map((gap) => (
+          <Notice key={gap}>Lists and figures may be incomplete: {visible(gap)}.</Notice>
+        ))}
         {warnings.value.map((text) => (
-          <p key={text} class="card notice" role="note">
-            Warning: {visible(text)}.
-          </p>
+          <Notice key={text}>Warning: {visible(text)}.</Notice>
         ))}
         <Needs by={changes}>{isOfCluster ? content : <InKnownTenant>{content}</InKnownTenant>}</Needs>
       </main>

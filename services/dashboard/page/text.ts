@@ -102,6 +102,13 @@ export const instant = (ms: number): string =>
     ? String(ms)
     : `${new Date(ms).toLocaleString("sv")}.${String(new Date(ms).getMilliseconds()).padStart(3, "0")}`
 
+/** Reads a local time such as `2026-01-31 12:00`. It is undefined for other text, and for a day that its month does not have. */
+export const timeMsOf = (text: string): number | undefined => {
+  const day = /^(\d{4}-\d\d-\d\d)[ T]\d\d:\d\d/.exec(text)?.[1]
+  const timeMs = Date.parse(text.replace(" ", "T"))
+  return day !== undefined && timeMs >= 0 && new Date(day).toISOString().startsWith(day) ? timeMs : undefined
+}
+
 const lineMax = 100
 
 /** What fits into one line of a text that may have many. */

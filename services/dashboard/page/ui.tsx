@@ -8,7 +8,7 @@ import { useFilter } from "./address.js"
 import { focusNextForm } from "./focus.js"
 import type { Live } from "./live.js"
 import { useMayChange } from "./rights.js"
-import { ago, date, lineOf, payloadText, short, visible } from "./text.js"
+import { ago, date, lineOf, number, payloadText, short, visible } from "./text.js"
 
 /** A name is wrapped inside a word only if that word would not fit into a column. */
 const longWord = /[^\s-]{29}/
@@ -169,6 +169,21 @@ export const Problem = ({ of }: { readonly of: Pick<Live<unknown>, "error"> | st
   )
 }
 
+/** Something that the user should know, and that is no failure. */
+export const Notice = ({ children }: { readonly children: ComponentChildren }) => (
+  <p class="card notice" role="note">
+    {children}
+  </p>
+)
+
+/** Says that a list has been cut, if it is as long as its limit. */
+export const CutAt = ({ limit, of }: { readonly limit: number; readonly of: ReadonlyArray<unknown> | undefined }) =>
+  (of?.length ?? 0) < limit ? null : <p class="quiet">Showing the first {number(limit)}. There may be more.</p>
+
+/** A state in words, which stands out unless all is well. */
+export const State = ({ text, is }: { readonly text: string; readonly is: "well" | "notable" | "unwell" }) =>
+  is === "well" ? text : <strong class={`state ${is}`}>{text}</strong>
+
 /** Reads a field of a form by its name. */
 export type Fields = (name: string) => string
 
@@ -273,18 +288,18 @@ export interface Search {
 export const pageSize = 50
 
 /** The position in a long list: the search text, and the names after which its pages begin. A second list on a page needs its own `filterName`. */
-export const useSearch = (filterName = "contains"): Search => {
-  const [text, setText] = useFilter(filterName)
-  const [starts, setStarts] = useState<ReadonlyArray<string>>([])
+export const useSearch = (filterName = "contains", first = ""): Search => {
+  const [text, setText] = useFilter(filterName, first)
   const contains = useSettled(text)
-  useEffect(() => setStarts([]), [contains])
+  const [turned, setTurned] = useState<{ readonly contains: string; readonly starts: ReadonlyArray<string> }>()
+  const starts = turned?.contains === contains ? turned.starts : []
   return {
     text,
     set: setText,
     query: { contains, after: starts.at(-1), limit: pageSize + 1 },
     pageNumber: starts.length + 1,
-    next: (last) => setStarts([...starts, last]),
-    back: () => setStarts(starts.slice(0, -1))
+    next: (last) => setTurned({ contains, starts: [...starts, last] }),
+    back: () => setTurned({ contains, starts: starts.slice(0, -1) })
   }
 }
 

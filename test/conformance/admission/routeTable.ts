@@ -59,7 +59,7 @@ export const tenantRoutes = expand(`
   GET /connectors /connectors/:name /mirrors /mirrors/:name
   DELETE /connectors/:name /mirrors/:name
   POST /mirrors/:name/promote /mirrors/:name/failover /mirrors/:name/resume
-  POST /rules/:name/pause /rules/:name/resume /connectors/:name/pause /connectors/:name/resume
+  POST /rules/:name/pause /rules/:name/resume /connectors/:name/pause /connectors/:name/resume /connector-dead-letters/:name/resend
   GET /schemas /schemas/:subject /schemas/:subject/versions/:version /schema-bindings
   POST /schemas/:subject/versions /schemas/:subject/check /schemas/:subject/find
   DELETE /schemas/:subject /schemas/:subject/versions/:version

@@ -167,6 +167,17 @@ export const trialIn = (
   isSuperuser
 })
 
+/** The rules before and after the deletion of one. */
+export const trialWithout = (
+  { acl, clock, defaultEffect }: Parameters<typeof trialIn>[0],
+  id: string,
+  isSuperuser: RuleTrial["isSuperuser"]
+): RuleTrial => {
+  const isInForce = ({ validity }: AclRule) => clock.holds(validity)
+  const [before, after] = [acl, acl.delete(id)].map((rules) => new IndexedRules(rules, isInForce))
+  return { before, after, isAllowed: defaultEffect === "allow", isSuperuser }
+}
+
 const allows = (used: UsedRight, rules: ReadonlyArray<SubjectRule>, isAllowed: boolean, subject: KeySubject): boolean => {
   const { action, key, kind, target } = used
   if (kind === "deniesTopic") return judgeOtherSide(rules, "topic", action, target).allowed

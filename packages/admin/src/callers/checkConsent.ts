@@ -21,3 +21,20 @@ export const checkConsent = <E, R>(
     const loss = yield* findLoss
     if (loss !== undefined) return yield* consentRefusal(loss)
   })
+
+/** Describes the loss if there are more messages than the caller has confirmed. `count` is undefined if they cannot be counted. */
+export const lossBeyond = (
+  confirmed: number | undefined,
+  count: number | undefined,
+  what: string,
+  noun: string
+): string | undefined => {
+  if (confirmed === undefined || (count !== undefined && count <= confirmed)) return undefined
+  const now =
+    count === undefined ? `an unknown number of ${noun}s` : `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`
+  return `${what} now has ${now}, but the loss of only ${confirmed.toLocaleString("en")} was confirmed.`
+}
+
+/** One consent covers all losses of a request, so its refusal must name them all. */
+export const allLosses = (losses: ReadonlyArray<string | undefined>): string | undefined =>
+  losses.filter((loss) => loss !== undefined).join(" ") || undefined

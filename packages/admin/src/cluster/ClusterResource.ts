@@ -42,7 +42,12 @@ const status = handle(coreRoutes, "GET /cluster", function* () {
   const pause = makePause("admin.cluster")
   const nodes = yield* Effect.forEach(answer.nodes, (node) =>
     Effect.tap(
-      Effect.sync(() => ({ ...node, holds: holdingsOf(image, node.nodeId), roles: rolesOf(image, node.nodeId) })),
+      Effect.sync(() => ({
+        ...node,
+        drain: GroupControl.drainOf(image, node.nodeId),
+        holds: holdingsOf(image, node.nodeId),
+        roles: rolesOf(image, node.nodeId)
+      })),
       pause
     )
   )

@@ -9,6 +9,7 @@ import { environmentNameOf } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { retentionMsOfSetting } from "@effectmq/schemas/metadata/defaultRetention"
@@ -57,6 +58,17 @@ const retentionKey = "kafka.topic.retentionSeconds"
 const lossBySetting = (name: string, value: unknown) =>
   name === retentionKey && typeof value === "number" ? lossByDefaultRetention(retentionMsOfSetting(value)) : Effect.undefined
 
+/** No topic could be created with a default engine that the node lacks. `journal` is the engine `file` with replicas. */
+const checkDefaultEngine = (name: string, value: unknown) =>
+  Effect.gen(function* () {
+    if (name !== "storage.engine" || value === "file" || value === "journal") return
+    const engines = (yield* ShardEngines).all.map((engine) => engine.name)
+    if (!engines.some((engine) => engine === value))
+      return yield* badRequest(
+        `${name}: this node has no engine ${String(value)}, only ${engines.join(", ")}. Start the nodes with its settings first`
+      )
+  })
+
 const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
   const name = request.params.key
   const wished = yield* request.body()
@@ -65,6 +77,7 @@ const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
     const preconditions = yield* otherKeysUnchanged
     const value = yield* judged(name, wished.value ?? null)
     if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
+    yield* checkDefaultEngine(name, value)
     yield* checkConsent(yield* request.query(), lossBySetting(name, value))
     yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key: name, value, preconditions })
     return { before, value }

@@ -217,6 +217,9 @@ export const query = <A, I extends Readonly<Record<string, string | ReadonlyArra
 /** The tenant that a request is about; there must be one. */
 export const tenant = Effect.flatMap(query(TenantQuery), (parameters) => knownTenant(parameters.tenant))
 
+/** Whether the request has `If-None-Match: *`, which forbids it to replace anything. */
+export const mustBeNew = Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => headers["if-none-match"] === "*")
+
 export const knownTenant = (tenantId: string): Effect.Effect<string, AdminError, Metadata> =>
   Effect.flatMap(Metadata, (metadata) =>
     metadata.image().tenantsById.has(tenantId)

@@ -33,6 +33,12 @@ export const by =
 
 export const byClientId = by<SessionSummary>(({ clientId }) => clientId)
 
+/** Ids are counters, so a shorter one is older. Pages need an order that also holds for messages which are due together. */
+export const compareDelayed = (left: Pick<DelayedSummary, "dueMs" | "id">, right: Pick<DelayedSummary, "dueMs" | "id">): number =>
+  left.dueMs - right.dueMs || left.id.length - right.id.length || (left.id < right.id ? -1 : left.id > right.id ? 1 : 0)
+
+const byDueTime: ListOrder = (left, right) => compareDelayed(left as DelayedSummary, right as DelayedSummary)
+
 export const subscribersListedMax = 25
 
 /** A shared subscription with members in several places is one. */
@@ -69,5 +75,5 @@ export const mergedLists: Readonly<Record<string, MergedList>> = {
   subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>), isOfGroups: true },
   encryption: ofEachNode,
   diagnostics: ofEachNode,
-  delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs), isOfGroups: true }
+  delayed: { order: () => byDueTime, isOfGroups: true }
 }

@@ -266,7 +266,7 @@ export class RouteExplorer {
       const headers = Object.fromEntries(message.headers.map(({ name, value }) => [name, headerText(value) ?? ""]))
       const trial = { exchange, routingKey, headers, payloadBytes: message.payload?.length ?? 0 }
       const answer = yield* this.parts.amqp(
-        topic === undefined ? { ...trial, publisher: message.publisher } : { ...trial, topic }
+        topic === undefined ? { ...trial, headersJson: message.headersJson, publisher: message.publisher } : { ...trial, topic }
       )
       if (answer === undefined)
         return void (topic === undefined && this.stop(at, stops("AMQP", "this broker does not serve AMQP")))

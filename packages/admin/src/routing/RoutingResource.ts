@@ -12,10 +12,12 @@ import type { AmqpRouting, Subscribers, TryRouteBody } from "@effectmq/schemas/a
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Record from "effect/Record"
 import * as Result from "effect/Result"
 import { badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
 import { handle, routesOf } from "../http/handle.js"
@@ -69,7 +71,7 @@ const destinationOf = ({ destination, key, protocol, retain }: TryRouteBody): De
 
 const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const tenantId = yield* tenant
-  const asked = yield* request.body()
+  const asked = yield* request.body({ hasBigInts: true })
   const { address, clientId, groups, key, protocol, retain, user } = asked
   if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
   if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
@@ -118,7 +120,11 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
     readers: (arrival) =>
       Effect.map(Effect.all(served.flatMap((one) => one.readers?.(tenantId, arrival) ?? [])), (all) => all.flat())
   })
-  const message = { ...(yield* typedContent(asked)), publisher: { user, groups, clientId, address } }
+  const { headers: given = {} } = asked
+  const headers = Record.map(given, (value) => (typeof value === "string" ? value : stringifyWithBigInts(value)))
+  const isTyped = protocol === "amqp" && Object.values(given).some((value) => typeof value !== "string")
+  const headersJson = isTyped ? stringifyWithBigInts(given) : undefined
+  const message = { ...(yield* typedContent({ ...asked, headers })), headersJson, publisher: { user, groups, clientId, address } }
   return ok(yield* explorer.explore(protocol, destinationOf(asked), message))
 })
 

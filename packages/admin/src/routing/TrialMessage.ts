@@ -11,6 +11,8 @@ export interface TrialMessage {
   /** undefined: not known. */
   readonly payload: Buffer | undefined
   readonly headers: ReadonlyArray<RecordHeader>
+  /** As in `AmqpTrial`, for a message that is published over AMQP. */
+  readonly headersJson?: string | undefined
 }
 
 /** The parts of an interceptor's view that depend on the protocol. */

@@ -9,7 +9,10 @@ import { type Delayed, type DelayedEntry, exchangeTopic } from "@effectmq/messag
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
-import { audited, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
+import { filterError, matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
+import type { DelayedQuery } from "@effectmq/schemas/admin/Queries"
+import { compareDelayed } from "../http/ListOrder.js"
+import { audited, badRequest, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
 import { handle } from "../http/handle.js"
 import { messageContent, messageSummary } from "./RetainedResource.js"
@@ -27,15 +30,20 @@ const storesOf = (tenantId: string) =>
     (spaces) => spaces.map(({ delayed, peers }) => ({ delayed, suffix: peers === undefined ? "" : `@${peers.nodeId}` }))
   )
 
-/** The first `count` messages to fall due. At most twice as many are held and sorted at a time. */
-const soonestIn = (tenantId: string, count: number) =>
+const positionOf = ({ entry: { dueMs, id }, suffix }: Found) => ({ dueMs, id: id + suffix })
+
+/** The first `count` wanted messages to fall due. At most twice as many are held and sorted at a time. */
+const soonestIn = ({ after, filter, tenant: tenantId }: typeof DelayedQuery.Type, count: number) =>
   Effect.gen(function* () {
     const found: Array<Found> = []
+    const last = after === undefined ? undefined : { dueMs: Number.parseFloat(after), id: after.slice(after.indexOf(",") + 1) }
     let dueMsMax = Number.POSITIVE_INFINITY
-    const cut = () => found.sort((left, right) => left.entry.dueMs - right.entry.dueMs).splice(count)
+    const cut = () => found.sort((left, right) => compareDelayed(positionOf(left), positionOf(right))).splice(count)
     for (const { delayed, suffix } of yield* storesOf(tenantId)) {
       yield* visitInSteps("admin.delayed", delayed.entries(), (entry) => {
-        if (entry.dueMs >= dueMsMax || found.push({ delayed, entry, suffix }) < 2 * count) return
+        if (entry.dueMs > dueMsMax || (filter !== undefined && !matchesFilter(filter, entry.message.topic))) return
+        const one = { delayed, entry, suffix }
+        if ((last !== undefined && compareDelayed(positionOf(one), last) <= 0) || found.push(one) < 2 * count) return
         dueMsMax = cut()[0]?.entry.dueMs ?? dueMsMax
       })
     }
@@ -51,7 +59,9 @@ const summaryOf = ({ delayed, entry: { dueMs, id, message, scheduling }, suffix 
 
 const listDelayed = handle(coreRoutes, "GET /delayed", function* (request) {
   const wished = yield* request.query()
-  const entries = yield* soonestIn(wished.tenant, wished.limit + 1)
+  const problem = wished.filter === undefined ? undefined : filterError(wished.filter, { lengthMax: 65_535, levelsMax: 65_535 })
+  if (problem !== undefined) return yield* badRequest(`${wished.filter} is not a valid topic filter: ${problem}`)
+  const entries = yield* soonestIn(wished, wished.limit + 1)
   return ok({
     messages: entries.slice(0, wished.limit).map(summaryOf),
     more: entries.length > wished.limit

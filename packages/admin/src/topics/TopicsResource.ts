@@ -32,7 +32,8 @@ import {
   tenant
 } from "../http/AdminRequest.js"
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "../callers/CallerRights.js"
-import { checkConsent } from "../callers/checkConsent.js"
+import { allLosses, checkConsent, lossBeyond } from "../callers/checkConsent.js"
+import { recordCountOf } from "@effectmq/schemas/admin/topicLoss"
 import { countRecords } from "./countRecords.js"
 import { lossByBufferChange, lossByDeletion, placeOfTopic } from "./jobLoss.js"
 import { handle } from "../http/handle.js"
@@ -182,13 +183,27 @@ const readTopic = handle(coreRoutes, "GET /topics/:name/records", function* (req
   return ok(yield* TopicShards.read(topic, { ...rest, offset: from, limit }))
 })
 
+/** The offsets are an upper bound, so the records are counted only if that bound is too high. */
+const unconfirmedRecords = (topic: Topic, confirmed: number | undefined) =>
+  Effect.gen(function* () {
+    if (confirmed === undefined) return undefined
+    const partitions = yield* Effect.orElseSucceed(TopicShards.partitions(topic), () => undefined)
+    if (partitions !== undefined && recordCountOf(partitions).count <= confirmed) return undefined
+    const count = partitions && recordCountOf(yield* countRecords(topic, partitions)).count
+    return lossBeyond(confirmed, count, `The topic ${topic.name}`, "record")
+  })
+
 const deleteTopic = handle(coreRoutes, "DELETE /topics/:name", function* (request) {
   const query = yield* request.query()
   const tenantId = yield* knownTenant(query.tenant)
   const { name } = request.params
   const topic = yield* show(tenantId, name)
   yield* checkNotDenied(tenantId, `delete the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
-  yield* checkConsent(query, lossByDeletion(tenantId, `The topic ${name}`, placeOfTopic(topic)))
+  const losses = [
+    unconfirmedRecords(topic, query.confirmed),
+    lossByDeletion(tenantId, `The topic ${name}`, placeOfTopic(topic))
+  ] as const
+  yield* checkConsent(query, Effect.map(Effect.all(losses), allLosses))
   const controller = yield* Controller
   const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(topic) } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)

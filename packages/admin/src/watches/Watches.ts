@@ -16,6 +16,7 @@ import { isSameAnswer } from "./answerBytes.js"
 export interface Answer {
   readonly status: number
   readonly warning?: string | undefined
+  readonly stale?: string | undefined
   /** JSON. */
   readonly text: string
   /** The same JSON as UTF-8. If it is present, `text` may be decoded at each use, which takes long for a long list. */
@@ -77,7 +78,7 @@ export const make = (look: Look, pathsMax: () => number = () => 1000): Effect.Ef
         const startMs = performance.now()
         const answer = yield* look(...asked)
         const tookMs = performance.now() - startMs
-        if (watch.last === undefined || !(yield* isSameAnswer(answer, watch.last))) {
+        if (watch.last === undefined || watch.last.stale !== answer.stale || !(yield* isSameAnswer(answer, watch.last))) {
           watch.last = answer
           for (const listener of watch.listeners) listener(answer)
         }

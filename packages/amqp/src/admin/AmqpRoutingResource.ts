@@ -8,6 +8,8 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Queue } from "@effectmq/queues/Queue"
 import type { AmqpRouting, AmqpTrial, RouteStep } from "@effectmq/schemas/admin/Routing"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
+import { parseWithBigInts } from "@effectmq/schemas/json/ExactJson"
+import * as Effect from "effect/Effect"
 import { AmqpServer } from "../AmqpServer.js"
 import { emptyTable } from "../codec/FieldTable.js"
 import type { NameRights } from "../access/NameRights.js"
@@ -20,6 +22,7 @@ import { mayUseKey } from "../publishing/ownPublish.js"
 import { fromHeaders } from "../messages/PropertyHeaders.js"
 import { nameRights } from "../access/NameRights.js"
 import { countsFor } from "../topics/topicRoutes.js"
+import { checkedTable } from "./AmqpDeclarations.js"
 import { hostOf, isDetached } from "./AmqpHost.js"
 import { unavailable } from "./AmqpMessagesResource.js"
 import { hasCounts } from "../queue/knownCounts.js"
@@ -109,6 +112,12 @@ const stepsOf = (trial: Trial, from: Exchange, route: Route): Pick<AmqpRouting, 
   return { steps, unlisted: queues.size }
 }
 
+const typedHeadersOf = (json: string) =>
+  Effect.flatMap(
+    Effect.try({ try: () => Object(parseWithBigInts(json)), catch: () => badRequest("headersJson is not JSON") }),
+    checkedTable
+  )
+
 export const handlers = [
   handle(amqpRoutes, "GET /amqp/routing", function* (request) {
     const { tenant, trial: asked } = yield* request.query()
@@ -123,9 +132,10 @@ export const handlers = [
     if (topic === undefined && Buffer.byteLength(routingKey) > 255)
       return yield* badRequest("a routing key has at most 255 bytes")
     const properties = fromHeaders(Object.entries(asked.headers).map(([name, value]) => ({ name, value })))
+    const headers = asked.headersJson === undefined ? properties.headers : yield* typedHeadersOf(asked.headersJson)
     const routed: Routed = {
       routingKey,
-      headers: () => properties.headers ?? emptyTable,
+      headers: () => headers ?? emptyTable,
       property: (name) =>
         name === "correlation_id" ? properties.correlationId : name === "message_id" ? properties.messageId : undefined
     }

@@ -62,6 +62,14 @@ export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = 
   })
 }
 
+/** How far the drain of a node has come. It keeps the replicas that no other node can take. */
+export const drainOf = (image: Image, nodeId: number): "draining" | "drained" | undefined => {
+  if (image.locationsByNode.get(String(nodeId))?.isDraining !== true) return undefined
+  const isNeededBy = ({ owner, primary, replicas, target }: ShardGroup) =>
+    withProcesses(image, nodeId).some((id) => id === owner || id === primary || (replicas.includes(id) && !target.includes(id)))
+  return groupsOf(image).some(isNeededBy) ? "draining" : "drained"
+}
+
 /** The same groups as a node without a quorum reports them. It can serve none of them, and does not know whether other nodes do. */
 export const withoutQuorum = (groups: ReadonlyArray<GroupStatus>, ageMs: number): ReadonlyArray<GroupStatus> =>
   groups.map((group) => ({ ...group, state: "offline", lastKnown: { state: group.state, ageMs } }))

@@ -28,6 +28,7 @@ const statusByReason: Readonly<Record<GroupRefused["reason"], number>> = {
   unknownGroup: 404,
   unknownTopic: 404,
   inUse: 409,
+  outdated: 412,
   unavailable: 503
 }
 
@@ -35,6 +36,7 @@ const errorByReason: Readonly<Record<GroupRefused["reason"], string>> = {
   unknownGroup: "UnknownGroup",
   unknownTopic: "UnknownTopic",
   inUse: "GroupInUse",
+  outdated: "PreviewOutdated",
   unavailable: "StorageError"
 }
 
@@ -126,7 +128,7 @@ const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (r
   const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
   if (wished.shift !== undefined) yield* changesOf(operations, groupId, wished)
-  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions), refused)
+  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions, wished.confirmed), refused)
   yield* audited(tenantId, "group-reset", groupId)
   return yield* view(tenantId, operations, groupId)
 })

@@ -3,8 +3,8 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Coordinators } from "./Coordinators.js"
-import type { GroupMember, OffsetChange } from "@effectmq/schemas/admin/Groups"
-import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
+import type { ConfirmedOffset, GroupMember, OffsetChange } from "@effectmq/schemas/admin/Groups"
+import { asConfirmed, offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
@@ -34,7 +34,7 @@ export type ResetTarget =
 export type PendingLookup = (groupId: string) => PendingGroupOffsets | "loading" | undefined
 
 export class GroupRefused extends Data.TaggedError("GroupRefused")<{
-  readonly reason: "unknownGroup" | "unknownTopic" | "inUse" | "unavailable"
+  readonly reason: "unknownGroup" | "unknownTopic" | "inUse" | "outdated" | "unavailable"
   readonly message: string
 }> {}
 
@@ -149,10 +149,11 @@ export class GroupOperations {
     groupId: string,
     topicName: string | undefined,
     target: ResetTarget,
-    partitions?: ReadonlyArray<number>
+    partitions?: ReadonlyArray<number>,
+    confirmed?: ReadonlyArray<ConfirmedOffset>
   ): Effect.Effect<void, GroupRefused> {
     return Effect.gen({ self: this }, function* () {
-      const { commits } = yield* this.planReset(groupId, topicName, target, partitions)
+      const { commits } = yield* this.planReset(groupId, topicName, target, partitions, confirmed)
       yield* awaitCallback<void, GroupRefused>((resume) => {
         const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
@@ -193,14 +194,20 @@ export class GroupOperations {
       : `node ${nodeId} coordinates the consumer group ${groupId}, not this one`
   }
 
-  private planReset(groupId: string, topicName: string | undefined, target: ResetTarget, partitions?: ReadonlyArray<number>) {
+  private planReset(
+    groupId: string,
+    topicName: string | undefined,
+    target: ResetTarget,
+    partitions?: ReadonlyArray<number>,
+    confirmed?: ReadonlyArray<ConfirmedOffset>
+  ) {
     return Effect.gen({ self: this }, function* () {
       const group = this.coordinator.group(groupId)
       if (group === undefined && (topicName === undefined || target.to === "shift")) yield* this.find(groupId)
       if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
       const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
-      const changes: Array<OffsetChange> = []
-      const commits: Array<OffsetCommit> = []
+      const planned: Array<OffsetChange> = []
+      const topicsOfPlanned: Array<Topic> = []
       const pause = makePause("kafka.group-operations")
       for (const name of names) {
         const topic = this.topics.get(name)
@@ -212,19 +219,26 @@ export class GroupOperations {
           yield* pause
           const offset = group?.offsets.get(name, partition)?.offset ?? -1
           if (target.to === "shift" && offset < 0) continue
-          const change = yield* this.locate(topic, partition, offset < 0 ? null : offset, target, pause)
-          const state =
-            group?.modern?.type === "share"
-              ? resetShare(group, topic, change.newOffset)
-              : { offset: change.newOffset, metadata: "" }
-          const committed = { ...state, leaderEpoch: -1, ...commitStamp(topic, agreedNowMs()) }
-          changes.push(change)
-          commits.push({ topic: name, partition, committed })
+          planned.push(yield* this.locate(topic, partition, offset < 0 ? null : offset, target, pause))
+          topicsOfPlanned.push(topic)
         }
+      }
+      const changes = asConfirmed(planned, confirmed)
+      const commits: Array<OffsetCommit> = []
+      for (const [at, { newOffset, partition }] of typeof changes === "string" ? [] : changes.entries()) {
+        yield* pause
+        const topic = topicsOfPlanned[at]
+        const state = group?.modern?.type === "share" ? resetShare(group, topic, newOffset) : { offset: newOffset, metadata: "" }
+        commits.push({
+          topic: topic.name,
+          partition,
+          committed: { ...state, leaderEpoch: -1, ...commitStamp(topic, agreedNowMs()) }
+        })
       }
       // The admin API takes a group that is not known here to the other nodes.
       const message = this.elsewhere(groupId)
       if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
+      if (typeof changes === "string") return yield* Effect.fail(new GroupRefused({ reason: "outdated", message: changes }))
       return { changes, commits }
     })
   }

@@ -10,6 +10,7 @@ import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, isMirrorPaused, type MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Cause from "effect/Cause"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
@@ -30,14 +31,18 @@ const keyOf = ({ name, tenant }: { readonly tenant: string; readonly name: strin
 const describe = (lines: ReadonlyArray<string>): string | undefined =>
   lines.length === 0 ? undefined : `${lines[0]}${lines.length > 1 ? ` (and ${lines.length - 1} more)` : ""}`
 
+/** The dashboard reads this name from an alarm, for its link. */
+const titleOf = ({ context: { identity } }: RunningMirror): string =>
+  `mirror ${identity.name}${identity.tenant === defaultTenant ? "" : ` in tenant ${identity.tenant}`}`
+
 const watchAlarms = (all: () => ReadonlyArray<{ readonly running: RunningMirror; readonly view: MirrorView }>) =>
   Effect.gen(function* () {
     const alarms = yield* Alarms
     const stopped = () =>
-      all().flatMap(({ view }) =>
+      all().flatMap(({ running, view }) =>
         view.topics
           .filter(({ state }) => state === "stopped")
-          .map(({ name, problem }) => `the mirror ${view.name} has stopped ${name}: ${problem}`)
+          .map(({ name, problem }) => `the ${titleOf(running)} has stopped ${name}: ${problem}`)
       )
     const lagging = () =>
       all().flatMap(({ running, view }) => {
@@ -51,7 +56,7 @@ const watchAlarms = (all: () => ReadonlyArray<{ readonly running: RunningMirror;
             ({ lagSeconds, name, problem }) => `${name} is ${lagSeconds} s behind${problem === undefined ? "" : `: ${problem}`}`
           ),
           ...failing.map(({ problems }) => problems[0])
-        ].map((line) => `mirror ${view.name}: ${line}`)
+        ].map((line) => `${titleOf(running)}: ${line}`)
       })
     yield* alarms.watch({ name: "mirror-stopped", check: () => describe(stopped()) })
     yield* alarms.watch({ name: "mirror-lagging", check: () => describe(lagging()) })

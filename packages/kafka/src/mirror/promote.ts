@@ -151,6 +151,9 @@ export const promote = async (
   let deadlineMs = performance.now() + timeoutMs
   const source = await context.source.metadata()
   checked(await syncTopics(context, source, false))
+  const { topics } = context.options
+  if (context.copiedTopics().size === 0 && !topics.includes("*"))
+    throw new Error(`it has copied no topic, because the source shows none that matches ${topics.join(", ")}`)
   const ends = await endsOf(context, source)
   const quietAtMs = performance.now() + quietMs
   const open = ends.find(({ endOffset, stableOffset }) => stableOffset < endOffset)

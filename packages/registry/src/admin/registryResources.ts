@@ -8,6 +8,7 @@ import {
   decoded,
   done,
   knownTenant,
+  mustBeNew,
   ofMetadata,
   ok,
   pathPart,
@@ -29,7 +30,7 @@ import { SubjectCatalog, type Registered } from "../subjects/SubjectCatalog.js"
 import { deniesTarget, mayDivert, mayReadTarget } from "../bindings/bindingRights.js"
 import { decided } from "../decided.js"
 import { isLive } from "../subjects/storedSchemas.js"
-import type { RegistryError } from "../RegistryError.js"
+import { refusal, type RegistryError } from "../RegistryError.js"
 import * as SchemaRegistry from "../SchemaRegistry.js"
 import type { SchemaValidationService } from "../SchemaValidation.js"
 
@@ -91,7 +92,11 @@ const showVersion = Effect.fnUntraced(function* (request: RouteRequest<"GET /sch
 
 const register = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/:subject/versions">) {
   const tenantId = yield* tenant
-  const found = yield* SchemaRegistry.register(tenantId, yield* subject, yield* request.body())
+  const name = yield* subject
+  const checkIsNew = (catalog: SubjectCatalog) => {
+    if (catalog.allVersions(name).some(isLive)) throw refusal("Exists", `the subject ${name} exists`)
+  }
+  const found = yield* SchemaRegistry.register(tenantId, name, yield* request.body(), (yield* mustBeNew) ? checkIsNew : undefined)
   if (found.isNew) yield* audited(tenantId, "schema-register", found.subject, `version ${found.version}`)
   return (found.isNew ? created : ok)(yield* reading(tenantId, (catalog) => versionOf(catalog, found)))
 })
@@ -172,7 +177,11 @@ const bind = Effect.fnUntraced(function* (request: RouteRequest<"PUT /schema-bin
   const binding = { ...(yield* bindingTarget), ...(yield* request.body()) }
   yield* checkTarget(tenantId, binding)
   const stored: StoredSchemaBinding = { ...binding, owner: yield* ownerOf(tenantId, binding) }
-  yield* SchemaRegistry.bind(tenantId, stored)
+  const checkIsNew = (catalog: SubjectCatalog) => {
+    const bound = catalog.bindings().find(({ name, target }) => target === binding.target && name === binding.name)
+    if (bound !== undefined) throw refusal("Exists", `the ${bound.target} ${bound.name} is bound to the subject ${bound.subject}`)
+  }
+  yield* SchemaRegistry.bind(tenantId, stored, (yield* mustBeNew) ? checkIsNew : undefined)
   yield* audited(tenantId, "schema-bind", `${binding.target} ${binding.name}`, `${binding.subject}, ${binding.onInvalid}`)
   return ok(binding)
 })

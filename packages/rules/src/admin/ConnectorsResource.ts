@@ -42,7 +42,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { connectorInWords } from "../definitions/core/connectorInWords.js"
 import { copyMarksOf } from "../definitions/core/copyMarks.js"
-import { secretsIn, withoutSecrets } from "../definitions/core/secrets.js"
+import { withKeptSecrets, secretsIn, withoutSecrets } from "../definitions/core/secrets.js"
 import { NodeRules } from "../engine/NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
 import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
@@ -97,8 +97,11 @@ const decodeBody = (given: unknown) =>
   )
 
 const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
-  const { before, keepsPause, name, tenantId } = yield* target(connectors)
-  const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
+  const { before, keepsPause, keepsSecrets, name, tenantId } = yield* target(connectors)
+  const sent = yield* body(Schema.Unknown)
+  // A placeholder must not be stored as the secret of a connector that was deleted meanwhile.
+  const kept = keepsSecrets ? (before ?? (yield* found(connectors, tenantId, name))).value.options : undefined
+  const { start, ...given } = yield* decodeBody(kept === undefined ? sent : withKeptSecrets(sent, kept))
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
   const engine = yield* (yield* NodeRules).load
   yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))

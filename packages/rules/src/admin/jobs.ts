@@ -23,7 +23,7 @@ export const named = <A>(kind: DefinitionKind<A>) =>
     return yield* found(kind, yield* tenant, yield* pathPart("name"))
   })
 
-/** Of a PUT: its name, what it replaces, and whether that is to stay paused or running, whatever the body says. */
+/** Of a PUT: its name, what it replaces, and whether that keeps its pause and its secrets, whatever the body says. */
 export const target = <A>(kind: DefinitionKind<A>) =>
   Effect.gen(function* () {
     const [tenantId, name] = [yield* tenant, yield* pathPart("name")]
@@ -33,8 +33,14 @@ export const target = <A>(kind: DefinitionKind<A>) =>
     if (before !== undefined && headers["if-none-match"] === "*") {
       return yield* Effect.fail(new AdminError({ status: 412, error: "Exists", message: `the ${kind.kind} ${name} exists` }))
     }
-    const keepsPause = headers["prefer"]?.split(",").some((preference) => preference.trim() === "keep-paused") === true
-    return { tenantId, name, before, keepsPause }
+    const preferences = headers["prefer"]?.split(",").map((preference) => preference.trim()) ?? []
+    return {
+      tenantId,
+      name,
+      before,
+      keepsPause: preferences.includes("keep-paused"),
+      keepsSecrets: preferences.includes("keep-secrets")
+    }
   })
 
 export const checkUser = (tenantId: string, user: string | undefined) =>

@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import { sumStatus } from "../jobs/core/Tally.js"
 import type { NodeRules } from "../engine/NodeRules.js"
 import * as ConnectorsResource from "./ConnectorsResource.js"
+import { resendDeadLetters } from "./resendDeadLetters.js"
 import * as RulesResource from "./RulesResource.js"
 
 type View = Pick<Rules.RuleView, "name" | "status">
@@ -31,12 +32,16 @@ const sum = (answers: ReadonlyArray<unknown>, isPartial?: boolean) => {
 
 export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | Authenticator>): Resources => ({
   routes: ruleRoutes,
-  handlers: wrapHandlers([...RulesResource.handlers, ...ConnectorsResource.handlers], (handler) =>
+  handlers: wrapHandlers([...RulesResource.handlers, ...ConnectorsResource.handlers, resendDeadLetters], (handler) =>
     Effect.updateContext(
       handler,
       (request: Context.Context<Exclude<Effect.Services<typeof handler>, NodeRules | ShardEngines | Authenticator>>) =>
         Context.merge(context, request)
     )
   ),
-  lists: { rules: { sum, isOfGroups: true }, connectors: { ...summedWithHistories(sum), isOfGroups: true } }
+  lists: {
+    rules: { sum, isOfGroups: true },
+    connectors: { ...summedWithHistories(sum), isOfGroups: true },
+    "connector-dead-letters": { isOfGroups: true }
+  }
 })

@@ -27,6 +27,7 @@ import { connectorProblem } from "../definitions/core/connectorProblem.js"
 import { RuleError } from "../core/Values.js"
 import { tryRule, tryRuleWithJq } from "../core/tryRule.js"
 import { attempt, Outage, outageOf } from "../Connector.js"
+import { openResending, type Resending } from "../delivery/openResending.js"
 import { azureCredentialsFor, credentialsFor, nodeIdentity } from "../connectors/openBucket.js"
 import type { Placement } from "../connectors/Placement.js"
 import { Job, type JobHost } from "../jobs/Job.js"
@@ -235,6 +236,17 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
           arrival,
           (name) => Definitions.get(metadata.image(), connectors, tenant, name)?.value.options
         ),
+      openResending: (tenant: string, name: string, resending: Resending) =>
+        Effect.gen(function* () {
+          const work = byKey.get(`connector/${tenant}/${name}`)
+          const options = Definitions.get(metadata.image(), connectors, tenant, name)?.value.options
+          if (work === undefined || options === undefined)
+            return yield* Effect.fail(new Outage("this node does not run the connector"))
+          // No shard group has the id 0, so a bridge gets a client id that no other connection has.
+          const placement = { groupId: 0, isHome: false, isLeft: () => false }
+          const sink = work.into === undefined ? (yield* work.open(placement)).sink : undefined
+          return openResending(work.job, options, sink, resending)
+        }),
       checkConnector: (options: ConnectorOptions) => Effect.asVoid(usable(host, options)),
       hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
       tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) =>

@@ -23,7 +23,7 @@ const condition = Schema.optional(BooleanText)
 
 export const DeleteExchangeQuery = Schema.Struct({ ...Queries.ConsentQuery.fields, ifUnused: condition })
 
-export const DeleteQueueQuery = Schema.Struct({ ...DeleteExchangeQuery.fields, ifEmpty: condition })
+export const DeleteQueueQuery = Schema.Struct({ ...Queries.CountedLossQuery.fields, ifUnused: condition, ifEmpty: condition })
 
 export const ConnectionDetailsQuery = Schema.Struct({
   ...Queries.TenantQuery.fields,
@@ -83,7 +83,7 @@ export const amqpRoutes = {
     query: DeleteQueueQuery,
     answer: Amqp.AmqpCount
   }),
-  "POST /amqp/queues/:name/purge": operator("Purges a queue", { tag, query, answer: Amqp.AmqpCount }),
+  "POST /amqp/queues/:name/purge": operator("Purges a queue", { tag, query: Queries.CountedLossQuery, answer: Amqp.AmqpCount }),
   "POST /amqp/queues/:name/get": operator("Reads messages; needs the right to read the queue", {
     tag,
     query,

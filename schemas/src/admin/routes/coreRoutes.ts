@@ -246,7 +246,7 @@ export const coreRoutes = {
     body: Topics.ConfigureTopicBody,
     answer: Topic
   }),
-  "DELETE /topics/:name": operator("Deletes a topic and its data", { query: Queries.ConsentQuery }),
+  "DELETE /topics/:name": operator("Deletes a topic and its data", { query: Queries.CountedLossQuery }),
 
   "POST /storage/open": administrator("Recovers topics that are in an object store or HDFS but not in the cluster", {
     answer: OpenedTopicList

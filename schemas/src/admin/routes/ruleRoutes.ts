@@ -45,6 +45,11 @@ export const ruleRoutes = {
   "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", {
     query: Queries.ConsentQuery
   }),
+  "POST /connector-dead-letters/:name/resend": administrator("Sends a connector's dead letters to its target again", {
+    query,
+    body: Rules.ResendBody,
+    answer: Rules.Resent
+  }),
   "POST /connectors/:name/pause": operator("Pauses a connector", { query }),
   "POST /connectors/:name/resume": operator("Resumes it", { query })
 }

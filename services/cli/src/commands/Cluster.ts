@@ -31,7 +31,8 @@ import {
   settingsOf
 } from "../processes/LocalNodes.js"
 import { furtherPortsOf } from "../processes/furtherPorts.js"
-import { notReplaced, remarksOn, stateOf } from "../output/NodeStates.js"
+import { nodeStateOf } from "@effectmq/schemas/admin/nodeState"
+import { notReplaced, remarksOn } from "../output/NodeStates.js"
 import { saveFile } from "../files/saveFile.js"
 import { done, json, line, record, table } from "../output/Output.js"
 import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
@@ -72,7 +73,7 @@ const status = Command.make("status", nodeOptions, (options) =>
           node.address,
           node.part,
           node.report?.role,
-          stateOf(node),
+          nodeStateOf(node),
           node.report?.term,
           node.report && `${node.report.firstIndex}-${node.report.lastIndex}`,
           node.report?.commitIndex,

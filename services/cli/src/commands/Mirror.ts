@@ -6,6 +6,7 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import { type MirroredTopicView, type MirrorView, showsLoss } from "@effectmq/schemas/admin/Mirrors"
+import { isLagKnown } from "@effectmq/schemas/admin/isLagKnown"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../adminClient/AdminClient.js"
@@ -136,7 +137,7 @@ const textOf = (view: MirrorView): string => {
   const { name, options, problems, state, topics, warnings } = view
   const rows = topics.map((topic) => {
     const isCopying = topic.state === "copying"
-    const lag = topic.unknownPartitions > 0 ? "unknown" : topic.lag
+    const lag = isCopying && !isLagKnown(topic) ? "unknown" : topic.lag
     return [
       topic.name,
       topic.state,

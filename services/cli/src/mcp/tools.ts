@@ -9,6 +9,7 @@ import { RecordPage } from "@effectmq/schemas/admin/Records"
 import { TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import { Status } from "@effectmq/schemas/admin/Status"
 import { stringifyExact } from "@effectmq/schemas/json/ExactJson"
+import { isLagKnown } from "@effectmq/schemas/admin/isLagKnown"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Struct from "effect/Struct"
@@ -197,7 +198,7 @@ const connectors = catalogTool({
 
 const mirrorSummaryOf = (mirror: MirrorView) => {
   const copying = mirror.topics.filter(({ state }) => state === "copying")
-  const isKnown = copying.length > 0 && copying.every(({ unknownPartitions }) => unknownPartitions === 0)
+  const isKnown = copying.length > 0 && copying.every(isLagKnown)
   return {
     name: mirror.name,
     state: mirror.state,

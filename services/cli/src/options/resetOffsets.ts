@@ -2,7 +2,7 @@
  * The options, the preview and the question of `group reset`, for Kafka's and RocketMQ's consumer groups.
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
+import { confirmationOf, resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type CliFailure, usage } from "../CliFailure.js"
@@ -76,7 +76,12 @@ export const resetOffsets = (
       return yield* options.json ? json(changes) : line(`${previewText(changes)}\nThis was a dry run, and nothing was changed.`)
     }
     const warning = `This replaces the offsets of the group ${options.name}`
-    const loss = Effect.map(group.preview(body), (changes) => `${warning}.\n${previewText(changes)}`)
+    // It stays undefined if nobody is asked.
+    let confirmed: ResetGroupBody["confirmed"]
+    const loss = Effect.map(group.preview(body), (changes) => {
+      confirmed = confirmationOf(changes)
+      return `${warning}.\n${previewText(changes)}`
+    })
     yield* confirmLoss(options, loss)
-    yield* group.reset(body)
+    yield* group.reset({ ...body, confirmed })
   })

@@ -1,25 +1,7 @@
 /**
- * What `effectmq cluster status` says of how nodes are: a word in the table, and below it a line for each that is not well.
+ * What `effectmq cluster status` says of how nodes are below its table: a line for each node that is not well.
  */
-import type { ClusterNode, ClusterStatus, NodeStanding } from "@effectmq/schemas/admin/Cluster"
-
-const words: { readonly [Standing in NodeStanding]: string } = {
-  alive: "alive",
-  starting: "starting",
-  joining: "joining",
-  takenOut: "taken out",
-  noSpace: "no space",
-  fault: "fault"
-}
-
-/** What it says of itself comes before what the others think of it. */
-export const stateOf = ({ fenced, probation, report }: ClusterNode): string => {
-  const standing = report?.standing ?? "alive"
-  if (standing !== "alive") return words[standing]
-  if (fenced) return "fenced"
-  if (report === undefined) return "no answer"
-  return probation === undefined ? words.alive : "probation"
-}
+import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 
 /** Named in full; the rest is counted. */
 const namedMax = 5

@@ -3,8 +3,8 @@
  */
 import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
 import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
-import { call } from "../api.js"
-import { Act, Delete } from "../ask.js"
+import { call, find } from "../api.js"
+import { Act, askIfNeeded, Delete } from "../ask.js"
 import { useLive } from "../live.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
@@ -48,8 +48,16 @@ export const Roles = () => {
           label="Set role"
           send={async (field) => {
             const body = { adminRole: field("adminRole") || undefined, validity: validityOf(field) }
-            await call(["roles", field("name")], { method: "PUT", body })
-            roles.reload()
+            const path = ["roles", field("name")]
+            const old = await find<RoleSummary>(path)
+            return askIfNeeded({
+              label: "Set role",
+              question:
+                old &&
+                `Replace the role ${short(old.name)}? Its admin role is ${old.adminRole ?? "none"} and becomes ${body.adminRole ?? "none"}. It is in force ${validityText(old.validity)}, and then ${validityText(body.validity)}.`,
+              act: () => call(path, { method: "PUT", body }),
+              done: roles.reload
+            })
           }}
         >
           <InputField label="Role name" name="name" required maxLength={256} autocomplete="off" />

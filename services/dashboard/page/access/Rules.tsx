@@ -6,15 +6,18 @@ import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
 import { useState } from "preact/hooks"
+import { useAction, useResult } from "../action.js"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Delete } from "../ask.js"
-import { useMayChange } from "../rights.js"
+import { Button } from "../ask.js"
+import { Needs, useMayChange } from "../rights.js"
 import { short } from "../text.js"
 import {
   actionsColumn,
   ChangeButton,
   ChoiceField,
+  type Fields,
+  Form,
   InputField,
   More,
   Name,
@@ -47,33 +50,22 @@ const Verdict = ({ of }: { readonly of: AclVerdict }) => (
 )
 
 const Try = () => {
-  const [verdict, setVerdict] = useState<AclVerdict>()
-  const [problem, setProblem] = useState<string>()
+  const [verdict, setVerdict] = useResult<AclVerdict>()
+  const send = async (field: Fields) => {
+    const body = Object.fromEntries(["action", "target", "user", "clientId"].map((name) => [name, field(name) || undefined]))
+    setVerdict(undefined)
+    setVerdict(await call<AclVerdict>(["acl", "try"], { method: "POST", body }))
+    return false
+  }
   return (
-    <form
-      class="row"
-      onSubmit={(event) => {
-        event.preventDefault()
-        const data = new FormData(event.currentTarget)
-        const given = (name: string) => String(data.get(name) ?? "") || undefined
-        const body = { action: given("action"), target: given("target"), user: given("user"), clientId: given("clientId") }
-        call<AclVerdict>(["acl", "try"], { method: "POST", body }).then(
-          (answer) => {
-            setVerdict(answer)
-            setProblem(undefined)
-          },
-          (error: Error) => setProblem(error.message)
-        )
-      }}
-    >
-      <InputField label="Check user" name="user" placeholder="anonymous" autocomplete="off" />
-      <InputField label="With client id" name="clientId" placeholder="same as the user" autocomplete="off" />
-      <ChoiceField label="Operation" name="action" choices={["publish", "subscribe"]} />
-      <InputField label="Topic or filter" name="target" required placeholder="a/b" />
-      <button type="submit">Check</button>
-      {verdict === undefined ? null : <Verdict of={verdict} />}
-      <Problem of={problem} />
-    </form>
+    <Needs by="anybody">
+      <Form label="Check" send={send} after={verdict && <Verdict of={verdict} />}>
+        <InputField label="Check user" name="user" placeholder="anonymous" autocomplete="off" />
+        <InputField label="With client id" name="clientId" placeholder="same as the user" autocomplete="off" />
+        <ChoiceField label="Operation" name="action" choices={["publish", "subscribe"]} />
+        <InputField label="Topic or filter" name="target" required placeholder="a/b" />
+      </Form>
+    </Needs>
   )
 }
 
@@ -88,6 +80,16 @@ const changeDefault = (effect: AclView["default"], done: () => void) =>
     done
   })
 
+const deleteRule = (rule: AclRule, done: () => void) =>
+  changeRules({
+    label: "Delete",
+    question: `Delete the rule that ${whatOf(rule)}?`,
+    alwaysAsks: true,
+    tried: { ...bodyOf(rule), id: rule.id, isDeleted: true },
+    act: () => call(["acl", "rules", rule.id], { method: "DELETE" }),
+    done
+  })
+
 const reveal = (card: HTMLElement | null) => card?.scrollIntoView({ block: "nearest" })
 
 type Row = readonly [at: number, rule: AclRule]
@@ -97,17 +99,12 @@ export const Rules = () => {
   const search = useSearch("rule")
   const mayChange = useMayChange()
   const [edited, setEdited] = useState<Row>()
-  const [problem, setProblem] = useState<string>()
+  const { button, problem, run } = useAction()
   const rules = acl.data?.rules ?? []
   const words = search.query.contains.toLowerCase()
   const rows = [...rules.entries()]
     .slice(Number(search.query.after ?? -1) + 1)
     .filter(([, rule]) => words === "" || `${whomOf(rule)} ${aclTarget(rule)}`.toLowerCase().includes(words))
-  const report = (change: Promise<unknown>) =>
-    change.then(
-      () => setProblem(undefined),
-      (error: Error) => setProblem(error.message)
-    )
   const moveButton = ([at, rule]: Row, step: -1 | 1) => {
     const neighbour = rules[at + step]?.id
     const body = step < 0 ? { before: neighbour } : { after: neighbour }
@@ -125,7 +122,8 @@ export const Rules = () => {
         class="small"
         aria-label={step < 0 ? "Move up" : "Move down"}
         disabled={neighbour === undefined}
-        onClick={() => report(move())}
+        {...button}
+        onClick={() => void run(move)}
       >
         {step < 0 ? "↑" : "↓"}
       </button>
@@ -174,11 +172,7 @@ export const Rules = () => {
                 {moveButton(row, -1)}
                 {moveButton(row, 1)}
                 <ChangeButton onClick={() => setEdited(row)} />
-                <Delete
-                  path={["acl", "rules", row[1].id]}
-                  question={`Delete the rule that ${whatOf(row[1])}?`}
-                  done={acl.reload}
-                />
+                <Button label="Delete" act={() => deleteRule(row[1], acl.reload)} />
               </div>
             ) : null
           )
@@ -193,7 +187,12 @@ export const Rules = () => {
             {acl.data.defaultFrom === "configuration" ? <span class="quiet">(from the setting auth.defaultAcl)</span> : null}
           </span>
           {mayChange ? (
-            <button type="button" class="small" onClick={() => report(changeDefault(otherDefault, acl.reload))}>
+            <button
+              type="button"
+              class="small"
+              {...button}
+              onClick={() => void run(() => changeDefault(otherDefault, acl.reload))}
+            >
               Change to {otherDefault}
             </button>
           ) : null}

@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { short } from "../text.js"
-import { actionsColumn, ChoiceField, Form, InputField, More, Name, NameLink, Problem, Table } from "../ui.js"
+import { actionsColumn, ChoiceField, CutAt, Form, InputField, More, Name, NameLink, Problem, Table } from "../ui.js"
 import { tableOf } from "./table.js"
 
 const limit = 1000
@@ -47,6 +47,7 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
           ))
         ]}
       />
+      <CutAt limit={limit} of={bindings.data} />
       <More label="New binding">
         <Form
           label="Bind"
@@ -68,6 +69,32 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
           <InputField label="Arguments (JSON)" name="arguments" placeholder='{"x-match":"all"}' autocomplete="off" />
         </Form>
       </More>
+    </section>
+  )
+}
+
+const listedMax = 10
+
+/** The bindings of an exchange in a few lines, to compare with a message that matches none. */
+export const BindingHints = ({ source }: { readonly source: string }) => {
+  const bindings = useLive<ReadonlyArray<AmqpBindingBody>>(["amqp", "bindings"], { source, limit: listedMax }).data
+  if (bindings === undefined) return null
+  return (
+    <section class="hints pair quiet" aria-label="Existing bindings">
+      {bindings.length === 0 ? "The exchange has no bindings." : "The exchange has these bindings:"}
+      {bindings.map((each, at) => (
+        <div key={at}>
+          <Name
+            text={
+              [each.routingKey, Object.keys(each.arguments).length > 0 && stringifyWithBigInts(each.arguments)]
+                .filter(Boolean)
+                .join(" ") || '""'
+            }
+          />{" "}
+          to <NameLink place={placeOf(each)} name={each.destination} />
+        </div>
+      ))}
+      <CutAt limit={listedMax} of={bindings} />
     </section>
   )
 }

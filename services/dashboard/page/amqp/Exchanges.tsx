@@ -4,23 +4,43 @@
 import type { AmqpExchangeSummary } from "@effectmq/schemas/admin/Amqp"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Delete } from "../ask.js"
+import { ask, askIfNeeded, Button } from "../ask.js"
 import { RouteLink } from "../details.js"
 import { short } from "../text.js"
-import { actionsColumn, ChoiceField, Form, InputField, ItemHead, More, NameLink, SearchTable, useSearch } from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, ItemHead, More, NameLink, Problem, SearchTable, useSearch } from "../ui.js"
 import { Bindings } from "./Bindings.js"
+import { missingExchangesIn, usesOfExchange } from "./exchangeUses.js"
 import { Publish } from "./Publish.js"
 import { tableOf } from "./table.js"
 
-const One = ({ name }: { readonly name: string }) => (
-  <>
-    <ItemHead place="exchanges" all="All exchanges" name={name}>
-      <RouteLink to={["amqp", name]} />
-    </ItemHead>
-    <Publish exchange={name} />
-    <Bindings source={name} />
-  </>
-)
+const One = ({ name }: { readonly name: string }) => {
+  const exchange = useLive<AmqpExchangeSummary>(["amqp", "details", "exchanges", name])
+  return (
+    <>
+      <ItemHead place="exchanges" all="All exchanges" name={name}>
+        {exchange.data && <RouteLink to={["amqp", name]} />}
+      </ItemHead>
+      <Problem of={exchange} />
+      {exchange.data && (
+        <>
+          <p class="quiet">
+            Type {exchange.data.type}, {exchange.data.durable ? "durable" : "transient"}
+          </p>
+          <Publish exchange={name} />
+          <Bindings source={name} />
+        </>
+      )}
+    </>
+  )
+}
+
+const deleteExchange = async (name: string, done: () => void) =>
+  ask({
+    label: "Delete",
+    question: `Delete the exchange ${short(name)}? Its bindings are deleted too, and publishing to it will fail. ${(await usesOfExchange(name)) ?? ""}`,
+    act: (query) => call(["amqp", "exchanges", name], { method: "DELETE", query }),
+    done
+  })
 
 const List = () => {
   const search = useSearch()
@@ -42,11 +62,7 @@ const List = () => {
           { head: "Durable", cell: (each) => (each.durable ? "yes" : "no") },
           actionsColumn((each) =>
             each.name === "" || each.name.startsWith("amq.") ? null : (
-              <Delete
-                path={["amqp", "exchanges", each.name]}
-                question={`Delete the exchange ${short(each.name)}? Its bindings are deleted too, and publishing to it will fail.`}
-                done={exchanges.reload}
-              />
+              <Button label="Delete" act={() => deleteExchange(each.name, exchanges.reload)} />
             )
           )
         ]}
@@ -56,8 +72,13 @@ const List = () => {
           label="Create exchange"
           send={async (field) => {
             const body = { type: field("type"), arguments: tableOf(field("arguments")) }
-            await call(["amqp", "exchanges", field("name")], { method: "PUT", body })
-            exchanges.reload()
+            const missing = await missingExchangesIn(body.arguments)
+            return askIfNeeded({
+              label: "Create exchange",
+              question: missing && `Create the exchange ${short(field("name"))}? ${missing}`,
+              act: () => call(["amqp", "exchanges", field("name")], { method: "PUT", body }),
+              done: exchanges.reload
+            })
           }}
         >
           <InputField label="Name" name="name" required maxLength={255} autocomplete="off" />

@@ -17,23 +17,39 @@ import { QueueMessages } from "./QueueMessages.js"
 
 const all = (value: number | undefined, noun: string): string => (value === undefined ? `all its ${noun}s` : count(value, noun))
 
-export const QueueActs = ({ queue, done }: { readonly queue: AmqpQueueSummary; readonly done: () => void }) => (
-  <>
-    {queue.kind === "stream" ? null : (
-      <Act
-        label="Purge"
-        question={`Purge ${short(queue.name)}? This deletes ${all(queue.ready, "ready message")}.`}
-        act={() => call(["amqp", "queues", queue.name, "purge"], { method: "POST" })}
-        done={done}
+interface QueueActsProps {
+  readonly queue: AmqpQueueSummary
+  readonly done: () => void
+  /** Is called in place of `done` once the queue is deleted. */
+  readonly deleted?: () => void
+}
+
+/** The broker asks again if the queue has more messages by now than the question has counted. */
+export const QueueActs = ({
+  queue: { consumers, kind, name, ready, unacknowledged = 0 },
+  done,
+  deleted = done
+}: QueueActsProps) => {
+  const messages = ready === undefined ? undefined : ready + unacknowledged
+  return (
+    <>
+      {kind === "stream" ? null : (
+        <Act
+          label="Purge"
+          question={`Purge ${short(name)}? This deletes ${all(ready, "ready message")}.`}
+          act={(consent) => call(["amqp", "queues", name, "purge"], { method: "POST", query: { confirmed: ready, ...consent } })}
+          done={done}
+        />
+      )}
+      <Delete
+        path={["amqp", "queues", name]}
+        query={{ confirmed: messages }}
+        question={`Delete the queue ${short(name)}? This deletes ${all(messages, "message")} and its bindings, and cancels ${all(consumers, "consumer")}.`}
+        done={deleted}
       />
-    )}
-    <Delete
-      path={["amqp", "queues", queue.name]}
-      question={`Delete the queue ${short(queue.name)}? This deletes ${all(queue.ready === undefined ? undefined : queue.ready + (queue.unacknowledged ?? 0), "message")} and its bindings, and cancels ${all(queue.consumers, "consumer")}.`}
-      done={done}
-    />
-  </>
-)
+    </>
+  )
+}
 
 const Table = ({ of }: { readonly of: object }) => (Object.keys(of).length === 0 ? <Name text="" /> : <Pairs of={pairsOf(of)} />)
 
@@ -68,8 +84,8 @@ export const OneQueue = ({ name }: { readonly name: string }) => {
   return (
     <>
       <ItemHead place="queues" all="All queues" name={name}>
-        <RouteLink to={["amqp", "", name]} />
-        {queue && <QueueActs queue={queue} done={asked.reload} />}
+        {queue && <RouteLink to={["amqp", "", name]} />}
+        {queue && <QueueActs queue={queue} done={asked.reload} deleted={() => location.assign("#/queues")} />}
       </ItemHead>
       <Problem of={queue?.available === false ? "The storage of this queue is unavailable." : asked} />
       {queue === undefined ? null : (

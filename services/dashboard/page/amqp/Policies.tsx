@@ -10,6 +10,7 @@ import { askIfNeeded, Delete } from "../ask.js"
 import { Needs } from "../rights.js"
 import { count, short, shortList } from "../text.js"
 import { actionsColumn, ChangeButton, ChoiceField, Form, InputField, More, Name, Problem, Table, TextField } from "../ui.js"
+import { missingExchangesIn } from "./exchangeUses.js"
 import { tableOf } from "./table.js"
 
 type Policy = typeof AmqpPolicySummary.Type
@@ -53,7 +54,11 @@ const PolicyForm = ({ done, edited, existing, kind }: PolicyFormProps) => (
         definition: tableOf(field("definition"))
       }
       const replaces = edited === undefined && existing?.some((policy) => policy.name === name)
-      const effects = [replaces && "It replaces the policy of that name.", await lossOf(body)].filter(Boolean)
+      const effects = [
+        replaces && "It replaces the policy of that name.",
+        await lossOf(body),
+        await missingExchangesIn(body.definition)
+      ].filter(Boolean)
       return askIfNeeded({
         label: "Save policy",
         question: effects.length === 0 ? undefined : `Save the policy ${short(name)}? ${effects.join(" ")}`,

@@ -2,8 +2,9 @@
  * The messages of a queue: peeking at them, and sending dead letters back.
  */
 import type { AmqpMessageView, AmqpQueueDetails, AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
-import { useState } from "preact/hooks"
-import { call } from "../api.js"
+import { useEffect, useState } from "preact/hooks"
+import { useResult } from "../action.js"
+import { call, changeCount } from "../api.js"
 import { Act } from "../ask.js"
 import { Content } from "../content/Content.js"
 import { bytesOf } from "../content/formats.js"
@@ -48,7 +49,7 @@ const reportOf = ({ kept, left, sent }: AmqpSentBack): string =>
 export const QueueMessages = ({ queue, changed }: { readonly queue: AmqpQueueDetails; readonly changed: () => void }) => {
   const [peeked, setPeeked] = useState<ReadonlyArray<Peeked>>()
   const [problem, setProblem] = useState<string>()
-  const [report, setReport] = useState<string>()
+  const [report, setReport] = useResult<string>()
   const path = ["amqp", "queues", queue.name]
   const peek = () =>
     call<ReadonlyArray<AmqpMessageView>>([...path, "messages"], { query: { limit: peekedMax } }).then(
@@ -56,8 +57,15 @@ export const QueueMessages = ({ queue, changed }: { readonly queue: AmqpQueueDet
         setPeeked(messages.map((message, at) => ({ ...message, position: at + 1 })))
         setProblem(undefined)
       },
-      (error: Error) => setProblem(error.message)
+      (error: Error) => {
+        setPeeked(undefined)
+        setProblem(error.message)
+      }
     )
+  // A purge, a publish or any other change on this page may have changed the head of the queue.
+  useEffect(() => {
+    if (peeked !== undefined) void peek()
+  }, [changeCount.value])
   return (
     <section aria-labelledby="messages">
       <div class="section-head">
@@ -72,13 +80,15 @@ export const QueueMessages = ({ queue, changed }: { readonly queue: AmqpQueueDet
             act={async () =>
               setReport(reportOf(await call([...path, "send-back"], { method: "POST", body: { count: sentBackMax } })))
             }
-            done={() => {
-              changed()
-              if (peeked !== undefined) void peek()
-            }}
+            done={changed}
           />
         </div>
       </div>
+      {peeked !== undefined && (queue.ready ?? 0) > peeked.length ? (
+        <p class="quiet">
+          Showing the first {peeked.length} of {count(queue.ready ?? 0, "ready message")}.
+        </p>
+      ) : null}
       {report === undefined ? null : <p role="status">{report}</p>}
       <Problem of={problem} />
       {peeked === undefined ? (

@@ -3,11 +3,13 @@
  */
 import type { AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { call } from "../api.js"
+import { askIfNeeded } from "../ask.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { number, rate, short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, More, NameLink, pageOf, SearchTable, useSearch } from "../ui.js"
 import { Definitions } from "./Definitions.js"
+import { missingExchangesIn } from "./exchangeUses.js"
 import { OneQueue, QueueActs } from "./OneQueue.js"
 import { tableOf } from "./table.js"
 
@@ -56,8 +58,13 @@ const List = () => {
           send={async (field) => {
             const kind = field("kind")
             const given = { ...tableOf(field("arguments")), ...(kind === "classic" ? {} : { "x-queue-type": kind }) }
-            await call(["amqp", "queues", field("name")], { method: "PUT", body: { arguments: given } })
-            queues.reload()
+            const missing = await missingExchangesIn(given)
+            return askIfNeeded({
+              label: "Create queue",
+              question: missing && `Create the queue ${short(field("name"))}? ${missing}`,
+              act: () => call(["amqp", "queues", field("name")], { method: "PUT", body: { arguments: given } }),
+              done: queues.reload
+            })
           }}
         >
           <InputField label="Name" name="name" required maxLength={255} autocomplete="off" />

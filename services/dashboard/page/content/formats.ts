@@ -1,10 +1,10 @@
 /**
  * The ways to read the bytes of a key or a value. Numbers are big-endian, as Kafka's serializers write them.
  */
+import { numberTextOf, type RecordFormat } from "@effectmq/schemas/admin/recordFormats"
 import { payloadText, utf8Of, visibleLines } from "../text.js"
 
-export const formats = ["auto", "text", "hex", "integer", "float"] as const
-export type Format = (typeof formats)[number]
+export type Format = RecordFormat
 
 export const bytesOf = (base64: string): Uint8Array => Uint8Array.from(atob(base64), (character) => character.charCodeAt(0))
 
@@ -21,13 +21,6 @@ export const textOf = (bytes: Uint8Array, isCut = false): string | undefined => 
   }
 }
 
-const numberOf = (bytes: Uint8Array, format: Format): string | undefined => {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (bytes.length === 8) return String(format === "float" ? view.getFloat64(0) : view.getBigInt64(0))
-  if (bytes.length === 4) return String(format === "float" ? view.getFloat32(0) : view.getInt32(0))
-  return bytes.length === 2 && format !== "float" ? String(view.getInt16(0)) : undefined
-}
-
 export interface Shown {
   readonly text: string
   /** Says how the bytes were read, unless they are plain text. */
@@ -39,7 +32,7 @@ export const shownAs = (format: Format, bytes: Uint8Array, isCut = false): Shown
   if (bytes.length === 0) return { text: "", note: "empty" }
   if (format === "text")
     return { text: visibleLines(new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes, { stream: isCut })) }
-  const number = isCut ? undefined : numberOf(bytes, format)
+  const number = isCut ? undefined : numberTextOf(bytes, format)
   if (number !== undefined && (format === "integer" || format === "float")) return { text: number }
   const text = format === "auto" ? textOf(bytes, isCut) : undefined
   if (text === undefined) return { text: hexOf(bytes), note: number === undefined ? "hex" : `hex, as an integer ${number}` }

@@ -12,6 +12,7 @@ import { number, short, shortList } from "../text.js"
 import {
   actionsColumn,
   Ago,
+  CutAt,
   ItemHead,
   Name,
   NameLink,
@@ -43,9 +44,17 @@ const Summary = ({ group }: { readonly group: GroupView }) => (
 
 const One = ({ name }: { readonly name: string }) => {
   const group = useLive<GroupView>(["groups", name])
+  const head = <ItemHead place="groups" all="All groups" name={name} />
+  if (group.data === undefined && group.error !== undefined)
+    return (
+      <>
+        {head}
+        <Problem of={group} />
+      </>
+    )
   return (
     <>
-      <ItemHead place="groups" all="All groups" name={name} />
+      {head}
       <Problem of={group} />
       <Problem
         of={group.data?.unavailable?.map((each) => `${each.topic} ${each.partition} is unavailable: ${each.reason}.`).join(" ")}
@@ -130,18 +139,21 @@ export const GroupsOfTopic = ({ topic }: { readonly topic: string }) => {
   const groups = useLive<ReadonlyArray<GroupSummary>>(["groups"], { topic, limit: pageSize })
   if (groups.error !== undefined) return <Problem of={groups} />
   return (
-    <Table<GroupSummary>
-      label="Consumer groups"
-      items={groups.data}
-      id={(each) => each.group}
-      none="No Kafka consumer group has offsets in this topic."
-      columns={[
-        { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
-        { head: "State", cell: (each) => each.state },
-        { head: "Members", cell: (each) => each.members, right: true },
-        { head: "Lag in all its topics", cell: lagOf, right: true }
-      ]}
-    />
+    <>
+      <Table<GroupSummary>
+        label="Consumer groups"
+        items={groups.data}
+        id={(each) => each.group}
+        none="No Kafka consumer group has offsets in this topic."
+        columns={[
+          { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
+          { head: "State", cell: (each) => each.state },
+          { head: "Members", cell: (each) => each.members, right: true },
+          { head: "Lag in all its topics", cell: lagOf, right: true }
+        ]}
+      />
+      <CutAt limit={pageSize} of={groups.data} />
+    </>
   )
 }
 

@@ -8,7 +8,7 @@ import { Delete } from "../ask.js"
 import { Content } from "../content/Content.js"
 import { bytesOf } from "../content/formats.js"
 import { bytes, date, short } from "../text.js"
-import { actionsColumn, InputField, Name, Problem, Table, useSettled } from "../ui.js"
+import { actionsColumn, Name, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
 
 interface Listed<A> {
   readonly messages: ReadonlyArray<A>
@@ -53,14 +53,20 @@ const Message = ({ path, size }: { readonly path: ReadonlyArray<string>; readonl
 }
 
 export const Messages = () => {
-  const [text, setText] = useState("#")
-  const filter = useSettled(text)
-  const retained = useLive<Listed<RetainedSummary>>(["retained"], { filter: filter === "" ? "#" : filter, limit })
-  const delayed = useLive<Listed<DelayedSummary>>(["delayed"], { limit })
+  const search = useSearch("filter", "#")
+  const { after, contains, limit: delayedLimit } = search.query
+  const filter = contains || "#"
+  const retained = useLive<Listed<RetainedSummary>>(["retained"], { filter, limit })
+  // `#` does not match the messages of delayed exchanges, whose topic begins with `$`.
+  const delayed = useLive<Listed<DelayedSummary>>(["delayed"], {
+    filter: filter === "#" ? undefined : filter,
+    after,
+    limit: delayedLimit
+  })
   return (
     <>
       <div class="row">
-        <InputField label="Topic filter" type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        <SearchField label="Topic filter" search={search} />
       </div>
       <Problem of={retained} />
       <Table<RetainedSummary>
@@ -87,7 +93,7 @@ export const Messages = () => {
       <Problem of={delayed} />
       <Table<DelayedSummary>
         label="Delayed messages"
-        items={delayed.data?.messages}
+        items={pageOf(delayed.data?.messages)}
         id={(each) => each.id}
         none="No delayed messages."
         columns={[
@@ -97,12 +103,13 @@ export const Messages = () => {
           actionsColumn((each) => (
             <Delete
               path={["delayed", each.id]}
-              question={`Cancel this delayed message to ${short(each.topic)}? It will not be published.`}
+              question={`Delete this delayed message to ${short(each.topic)}? It will not be published.`}
               done={delayed.reload}
             />
           ))
         ]}
       />
+      <Pages search={search} items={delayed.data?.messages} nameOf={({ dueMs, id }) => `${dueMs},${id}`} />
     </>
   )
 }

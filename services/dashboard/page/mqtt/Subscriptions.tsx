@@ -2,7 +2,7 @@
  * The subscriptions of all MQTT sessions, or of one.
  */
 import type { SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
-import { useState } from "preact/hooks"
+import { useFilter } from "../address.js"
 import { useLive } from "../live.js"
 import { type Column, InputField, Name, NameLink, Problem, Table, useSettled } from "../ui.js"
 
@@ -40,7 +40,7 @@ export const SubscriptionTable = ({
 )
 
 export const Subscriptions = () => {
-  const [text, setText] = useState("")
+  const [text, setText] = useFilter("contains")
   const found = useLive<{ readonly subscriptions: ReadonlyArray<SubscriptionSummary>; readonly more: boolean }>(
     ["subscriptions"],
     {

@@ -4,10 +4,10 @@
 import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { useEffect, useRef, useState } from "preact/hooks"
-import { askIfNeeded } from "../ask.js"
+import { askIfNeeded, Button } from "../ask.js"
 import { useLive } from "../live.js"
-import { payloadText, short } from "../text.js"
-import { Form, InputField, Name, Table, TextLine } from "../ui.js"
+import { payloadText, short, visible } from "../text.js"
+import { actionsColumn, Form, InputField, Name, Table, TextLine } from "../ui.js"
 import { MqttClient } from "./MqttClient.js"
 
 interface Seen {
@@ -25,16 +25,27 @@ export const TryIt = () => {
   const [state, setState] = useState("not connected")
   const [connected, setConnected] = useState(false)
   const [messages, setMessages] = useState<ReadonlyArray<Seen>>([])
+  const [filters, setFilters] = useState<ReadonlyArray<string>>([])
+  const [published, setPublished] = useState<string>()
   const client = useRef<MqttClient>(undefined)
   const count = useRef(0)
   useEffect(() => () => client.current?.close(), [])
+  const unsubscribe = async (filter: string) => {
+    await client.current?.unsubscribe(filter)
+    setFilters((before) => before.filter((other) => other !== filter))
+  }
   const secure = location.protocol === "https:"
   const listener = status.data?.listeners.find(({ name }) => name === (secure ? "mqtt.wss" : "mqtt.ws"))
   if (status.data === undefined) return <p class="quiet">Loading…</p>
   if (listener === undefined) return <p>MQTT over WebSocket is not enabled on this node.</p>
   return (
     <>
-      <p role="status">{state}</p>
+      <div class="row default">
+        <span role="status" class={state.includes(":") ? "problem" : "quiet"}>
+          {visible(state)}
+        </span>
+        {connected ? <Button label="Disconnect" act={async () => client.current?.close()} /> : null}
+      </div>
       {connected ? null : (
         <Form
           label="Connect"
@@ -48,6 +59,8 @@ export const TryIt = () => {
                 state: (words, is) => {
                   setState(words)
                   setConnected(is)
+                  setFilters([])
+                  setPublished(undefined)
                 },
                 message: (topic, payload) => {
                   const id = ++count.current
@@ -64,18 +77,39 @@ export const TryIt = () => {
       )}
       {connected ? (
         <>
-          <Form label="Subscribe" send={async (field) => client.current?.subscribe(field("filter"))}>
+          <Form
+            label="Subscribe"
+            send={async (field) => {
+              await client.current?.subscribe(field("filter"))
+              setFilters((before) => [...new Set([...before, field("filter")])])
+            }}
+          >
             <InputField label="Topic filter" name="filter" required placeholder="hello/#" />
           </Form>
+          <Table<string>
+            label="Subscriptions"
+            items={filters}
+            id={(filter) => filter}
+            none="No subscriptions."
+            columns={[
+              { head: "Subscribed to", cell: (filter) => <Name text={filter} /> },
+              actionsColumn((filter) => <Button label="Unsubscribe" act={() => unsubscribe(filter)} />)
+            ]}
+          />
           <Form
             label="Publish"
+            after={published && <p role="status">{published}</p>}
             send={(field) => {
               const [topic, payload, retain] = [field("topic"), field("payload"), field("retain") === "on"]
               const deletion = `Publish an empty retained message? This deletes the retained message of ${short(topic)}.`
+              setPublished(undefined)
               return askIfNeeded({
                 label: "Publish",
                 question: retain && payload === "" ? deletion : undefined,
-                act: async () => client.current?.publish(topic, payload, retain)
+                act: async () => {
+                  const hasSubscribers = await client.current?.publish(topic, payload, retain)
+                  setPublished(`Published to ${short(topic)}${hasSubscribers ? "" : ", which has no subscribers"}.`)
+                }
               })
             }}
           >

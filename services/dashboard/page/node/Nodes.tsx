@@ -3,33 +3,43 @@
  */
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import { nodeStateOf, troubleOf } from "@effectmq/schemas/admin/nodeState"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
 import { useLive } from "../live.js"
 import { number, short, visible } from "../text.js"
-import { actionsColumn, Form, InputField, More, Problem, Table } from "../ui.js"
+import { actionsColumn, Form, InputField, More, Problem, State, Table } from "../ui.js"
 
-const standings = {
-  alive: "alive",
-  starting: "starting or stopping",
-  joining: "joining",
-  takenOut: "removed",
-  noSpace: "disk full",
-  fault: "failed"
-} as const
+const NodeState = ({ of: node }: { readonly of: ClusterNode }) => (
+  <>
+    <State
+      text={nodeStateOf(node)}
+      is={troubleOf(node) !== undefined ? "unwell" : node.drain === undefined ? "well" : "notable"}
+    />
+    <div class="pair quiet">{visible(node.report?.fault ?? node.probation?.reason ?? "")}</div>
+  </>
+)
 
-const stateOf = ({ fenced, report }: ClusterNode): string => {
-  if (report === undefined) return fenced ? "fenced" : "not responding"
-  return `${standings[report.standing ?? "alive"]}${report.fault === undefined ? "" : `: ${visible(report.fault)}`}`
-}
-
-interface RemoveNodeProps {
+interface NodeActProps {
   readonly node: ClusterNode
   readonly done: () => void
 }
 
+const DrainNode = ({ node: { drain, nodeId }, done }: NodeActProps) => (
+  <Act
+    label={drain === undefined ? "Drain" : "End drain"}
+    question={
+      drain === undefined
+        ? `Drain node ${nodeId}? Its shard groups move to other nodes, and their clients reconnect. It gets none until you end the drain.`
+        : `End the drain of node ${nodeId}? It can then be given shard groups again.`
+    }
+    act={() => call(["cluster", "drain"], { method: "POST", body: { nodeId, cancel: drain !== undefined } })}
+    done={done}
+  />
+)
+
 /** If data would be lost, the broker refuses, and a second question names that data. */
-const RemoveNode = ({ node: { fenced, nodeId }, done }: RemoveNodeProps) => (
+const RemoveNode = ({ node: { fenced, nodeId }, done }: NodeActProps) => (
   <Act
     label="Remove"
     question={`Remove node ${nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${fenced ? "" : " Its data is moved to other nodes first."}`}
@@ -50,7 +60,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
         cell: (node) => `${node.nodeId} ${short(node.name)}${node.nodeId === of?.askedNodeId ? " (this one)" : ""}`
       },
       { head: "Role", cell: (node) => (node.nodeId === of?.leaderId ? "leader" : node.part) },
-      { head: "State", cell: stateOf },
+      { head: "State", cell: (node) => <NodeState of={node} /> },
       { head: "Lag", cell: (node) => (node.lag === undefined ? "–" : number(node.lag)), right: true },
       { head: "Version", cell: (node) => visible(node.version) },
       { head: "Address", cell: (node) => node.address || "–" },
@@ -59,7 +69,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
         : [
             actionsColumn((node: ClusterNode) => (
               <div class="acts">
-                {node.part !== "voter" || node.nodeId === of.leaderId ? null : (
+                {node.part !== "voter" || node.nodeId === of.leaderId || troubleOf(node) !== undefined ? null : (
                   <Act
                     label="Make leader"
                     question={`Make node ${node.nodeId} the leader? Metadata changes pause briefly.`}
@@ -67,6 +77,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                     done={acts}
                   />
                 )}
+                {of.groups === undefined ? null : <DrainNode node={node} done={acts} />}
                 <RemoveNode node={node} done={acts} />
               </div>
             ))
@@ -80,6 +91,11 @@ const groupStateOf = ({ lastKnown, problem, state }: GroupStatus): string => {
   return problem === undefined ? state : `${state}: ${visible(problem)}`
 }
 
+const standings = { online: "well", moving: "notable", recovering: "unwell", degraded: "unwell", offline: "unwell" } as const
+
+export const GroupState = ({ of: group }: { readonly of: GroupStatus | undefined }) =>
+  group === undefined ? null : <State text={groupStateOf(group)} is={standings[group.state]} />
+
 const GroupTable = () => (
   <Table<GroupStatus>
     label="Shard groups"
@@ -88,7 +104,7 @@ const GroupTable = () => (
     none="No shard groups yet."
     columns={[
       { head: "Shard group", cell: ({ groupId }) => String(groupId) },
-      { head: "State", cell: groupStateOf },
+      { head: "State", cell: (group) => <GroupState of={group} /> },
       { head: "Owner", cell: ({ owner, primary }) => `node ${owner}${owner === primary ? "" : `, via node ${primary}`}` },
       { head: "Epoch", cell: ({ epoch }) => number(epoch), right: true },
       { head: "Replicas", cell: ({ replicas, sharesHost }) => `${replicas.join(", ")}${sharesHost ? " (share a host)" : ""}` },

@@ -2,6 +2,7 @@
  * One question of an operator with its answer in a few rows, and the way to all of it.
  */
 import type { ComponentChildren } from "preact"
+import { Problem } from "../ui.js"
 
 export interface Row {
   readonly id: string
@@ -14,20 +15,24 @@ export const Panel = ({
   title,
   rows,
   none,
+  problem,
   more
 }: {
   readonly title: string
   readonly rows: ReadonlyArray<Row> | undefined
   /** Where there are no rows. */
   readonly none: string
+  /** Why the rows are missing or incomplete. */
+  readonly problem?: string | undefined
   readonly more?: ComponentChildren
 }) => (
   <section class="card panel" aria-label={title}>
     <h2>{title}</h2>
+    <Problem of={problem} />
     {rows === undefined ? (
-      <p class="quiet">Loading…</p>
+      <p class="quiet loading">Loading…</p>
     ) : rows.length === 0 ? (
-      <p class="quiet">{none}</p>
+      problem === undefined && <p class="quiet">{none}</p>
     ) : (
       <ul>
         {rows.map(({ detail, id, value, what }) => (

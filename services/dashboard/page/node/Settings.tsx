@@ -3,6 +3,7 @@
  */
 import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import { useState } from "preact/hooks"
+import { useFilter } from "../address.js"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act, ask } from "../ask.js"
@@ -158,7 +159,7 @@ const AllSettings = ({ entries, reload }: { readonly entries: ReadonlyArray<Conf
 }
 
 export const Settings = () => {
-  const [text, setText] = useState("")
+  const [text, setText] = useFilter("contains")
   const config = useLive<ReadonlyArray<ConfigEntry>>(["config"])
   const words = useSettled(text).trim().toLowerCase()
   return (

@@ -39,6 +39,7 @@ export const Slow = () => {
       title="Latency"
       rows={history.data === undefined || slowest === undefined ? undefined : rows}
       none="No data yet."
+      problem={history.error ?? slow.error}
       more={slowest?.length === 0 ? <span class="quiet">No slow subscribers.</span> : undefined}
     />
   )

@@ -14,9 +14,17 @@ const place = "rocketmq-groups"
 
 const One = ({ name }: { readonly name: string }) => {
   const group = useLive<RocketMqGroupView>([place, name])
+  const head = <ItemHead place={place} all="All groups" name={name} />
+  if (group.data === undefined && group.error !== undefined)
+    return (
+      <>
+        {head}
+        <Problem of={group} />
+      </>
+    )
   return (
     <>
-      <ItemHead place={place} all="All groups" name={name} />
+      {head}
       <Problem of={group} />
       <Table<RocketMqGroupView["queues"][number]>
         label="Queues"

@@ -3,8 +3,11 @@
  */
 import type { RouteStep, RouteTrial, TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import { useEffect, useState } from "preact/hooks"
+import { useResult } from "../action.js"
+import { BindingHints } from "../amqp/Bindings.js"
+import { tableOf } from "../amqp/table.js"
 import { call } from "../api.js"
-import { ContentFields, RepeatForm, textHeadersOf } from "../details.js"
+import { ContentFields, RepeatForm } from "../details.js"
 import { count, visible } from "../text.js"
 import { Field, type Fields, InputField, Name, NameLink, Problem } from "../ui.js"
 
@@ -42,7 +45,7 @@ const StepName = ({ step: { kind, name } }: { readonly step: RouteStep }) => {
 }
 
 /** `steps`: those of one depth, each followed by all below it. */
-const Tree = ({ steps }: { readonly steps: ReadonlyArray<RouteStep> }) => {
+const Tree = ({ steps, parent }: { readonly steps: ReadonlyArray<RouteStep>; readonly parent?: RouteStep }) => {
   const starts = steps.flatMap(({ depth }, at) => (depth <= (steps[0]?.depth ?? 0) ? [at] : []))
   return steps.length === 0 ? null : (
     <ul>
@@ -63,7 +66,8 @@ const Tree = ({ steps }: { readonly steps: ReadonlyArray<RouteStep> }) => {
                 <span class="badge">{verdict === "blocked" ? "Not reached" : verdicts[verdict]}</span>
               )}
             </div>
-            <Tree steps={steps.slice(start + 1, starts[at + 1])} />
+            {step.detail === "no binding matches" && parent?.kind === "exchange" ? <BindingHints source={parent.name} /> : null}
+            <Tree steps={steps.slice(start + 1, starts[at + 1])} parent={step} />
           </li>
         )
       })}
@@ -96,7 +100,7 @@ const givenOf = (item: string): readonly [Protocol, string, string] | undefined 
 export const RouteExplorer = ({ item }: { readonly item: string }) => {
   const given = givenOf(item)
   const [protocol, setProtocol] = useState(given?.[0] ?? "mqtt")
-  const [trial, setTrial] = useState<RouteTrial>()
+  const [trial, setTrial] = useResult<RouteTrial>()
   const [problem, setProblem] = useState<string>()
   const words = protocols[protocol]
   const explore = async (field: Fields) => {
@@ -105,7 +109,7 @@ export const RouteExplorer = ({ item }: { readonly item: string }) => {
       protocol,
       destination: field("destination"),
       ...Object.fromEntries(["key", "payload", "user", "clientId", "address"].map((name) => [name, optional(name)])),
-      headers: textHeadersOf(field),
+      headers: tableOf(field("headers")),
       retain: field("retain") === "on"
     }
     setTrial(undefined)

@@ -3,24 +3,42 @@
  */
 import type { RuleTrial, RuleView } from "@effectmq/schemas/admin/Rules"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
-import { useState } from "preact/hooks"
+import { useEffect, useState } from "preact/hooks"
+import { useResult } from "../action.js"
 import { call } from "../api.js"
-import { ask } from "../ask.js"
+import { ask, askIfNeeded } from "../ask.js"
 import { useLive } from "../live.js"
 import { Needs } from "../rights.js"
 import { visibleLines } from "../text.js"
-import { Field, Form, InputField, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table, TextField } from "../ui.js"
+import {
+  CutAt,
+  Field,
+  type Fields,
+  Form,
+  InputField,
+  ItemHead,
+  More,
+  Name,
+  NameLink,
+  Notice,
+  PayloadLine,
+  Problem,
+  Table,
+  TextField
+} from "../ui.js"
+import { destinationFieldOf, destinationOf, destinationWarningsOf, sourceWarningsOf } from "./ruleWarnings.js"
 import { Errors, figure, jobColumns } from "./status.js"
 
 const example = 'SELECT payload.temp AS temp FROM "sensors/#" WHERE temp > 30'
 
-const inWords = (action: RuleAction): string =>
-  `${action.to} ${"topic" in action ? action.topic : "queue" in action ? action.queue : "exchange" in action ? action.exchange : action.connector}`
+const inWords = (action: RuleAction): string => `${action.to} ${destinationOf(action)}`
+
+const outputsShownMax = 100
 
 /** Of a stored rule, or of SQL that is typed here. */
 const Trial = ({ rule }: { readonly rule?: string }) => {
   const [sample, setSample] = useState({ sql: example, topic: "", payload: '{"temp": 35}' })
-  const [trial, setTrial] = useState<RuleTrial>()
+  const [trial, setTrial] = useResult<RuleTrial>()
   const bound = (name: keyof typeof sample) => ({
     defaultValue: sample[name],
     spellcheck: false,
@@ -43,7 +61,7 @@ const Trial = ({ rule }: { readonly rule?: string }) => {
         </Form>
         <div role="status">
           {trial?.reason === undefined ? null : <p>No output: {visibleLines(trial.reason)}</p>}
-          {trial?.outputs.slice(0, 100).map(({ json, messages }, at) => (
+          {trial?.outputs.slice(0, outputsShownMax).map(({ json, messages }, at) => (
             <div key={at}>
               <pre>{visibleLines(json)}</pre>
               {messages.map(({ destination, payloadBase64 }, at) => (
@@ -53,10 +71,63 @@ const Trial = ({ rule }: { readonly rule?: string }) => {
               ))}
             </div>
           ))}
+          <CutAt limit={outputsShownMax} of={trial?.outputs} />
         </div>
       </More>
     </Needs>
   )
+}
+
+const kinds = { mqtt: "MQTT topic", topic: "stored topic", queue: "queue", exchange: "exchange", connector: "connector" }
+
+/** `at` is the position of the action in its rule. */
+const ActionFields = ({ action, at }: { readonly action?: RuleAction; readonly at: number }) => (
+  <>
+    <Field label="Send to">
+      <select name={`to${at}`}>
+        {Object.entries(kinds).map(([to, words]) => (
+          <option key={to} value={to} {...(to === action?.to && { defaultSelected: true })}>
+            {words}
+          </option>
+        ))}
+      </select>
+    </Field>
+    <InputField
+      label="Destination"
+      name={`destination${at}`}
+      required
+      autocomplete="off"
+      defaultValue={action && destinationOf(action)}
+    />
+    <InputField
+      label="Payload template"
+      name={`payload${at}`}
+      placeholder="the output as JSON"
+      autocomplete="off"
+      defaultValue={action?.payload}
+    />
+    <InputField label="Encode with subject" name={`schema${at}`} autocomplete="off" defaultValue={action?.schema} />
+  </>
+)
+
+/** An action keeps the options that the form does not have, as far as its kind of destination has them. */
+const actionOf = (field: Fields, at: number, before?: RuleAction) => {
+  const [to, payload] = [field(`to${at}`), field(`payload${at}`)]
+  return {
+    ...(before?.to === to ? before : { headers: before?.headers }),
+    to,
+    [destinationFieldOf(to)]: field(`destination${at}`),
+    // A field of one line drops the line breaks of a template.
+    payload: payload === before?.payload?.replace(/[\r\n]/g, "") ? before.payload : payload || undefined,
+    schema: field(`schema${at}`) || undefined
+  }
+}
+
+const warningsOf = async (field: Fields, actionCount: number): Promise<string> => {
+  const ofActions = Array.from({ length: actionCount }, (_, at) =>
+    destinationWarningsOf(field(`to${at}`), field(`destination${at}`))
+  )
+  return (await Promise.all([sourceWarningsOf(field("sql")), ...ofActions])).flat().join("\n")
 }
 
 const Add = ({ done }: { readonly done: () => void }) => (
@@ -64,55 +135,56 @@ const Add = ({ done }: { readonly done: () => void }) => (
     <Form
       label="Add"
       send={async (field) => {
-        const to = field("to")
-        const action = {
-          to,
-          [to === "mqtt" ? "topic" : to]: field("destination"),
-          payload: field("payload") || undefined,
-          schema: field("schema") || undefined
-        }
-        await call(["rules", field("name")], { method: "PUT", body: { sql: field("sql"), actions: [action] }, mustBeNew: true })
-        done()
+        const body = { sql: field("sql"), actions: [actionOf(field, 0)] }
+        const warnings = await warningsOf(field, 1)
+        return askIfNeeded({
+          label: "Add",
+          question: warnings === "" ? undefined : `Add the rule ${field("name")}?\n${warnings}`,
+          act: () => call(["rules", field("name")], { method: "PUT", body, mustBeNew: true }),
+          done
+        })
       }}
     >
       <InputField label="Name" name="name" required autocomplete="off" />
       <TextField label="SQL" name="sql" required rows={3} cols={50} placeholder={example} spellcheck={false} />
-      <Field label="Send to">
-        <select name="to">
-          <option value="mqtt">MQTT topic</option>
-          <option value="topic">stored topic</option>
-          <option value="queue">queue</option>
-          <option value="exchange">exchange</option>
-          <option value="connector">connector</option>
-        </select>
-      </Field>
-      <InputField label="Destination" name="destination" required autocomplete="off" />
-      <InputField label="Payload template" name="payload" placeholder="the output as JSON" autocomplete="off" />
-      <InputField label="Encode with subject" name="schema" autocomplete="off" />
+      <ActionFields at={0} />
     </Form>
+    <p class="quiet">
+      FROM takes an MQTT filter such as <code>"sensors/#"</code>, a stored topic as <code>"$topics/orders"</code>, or a queue as{" "}
+      <code>"$queues/jobs"</code>.
+    </p>
   </More>
 )
 
-const ChangeSql = ({ rule, done }: { readonly rule: RuleView; readonly done: () => void }) => {
+const Change = ({ rule, done }: { readonly rule: RuleView; readonly done: () => void }) => {
   const { name, status: _, ...fields } = rule
+  const send = async (field: Fields) => {
+    const body = { ...fields, sql: field("sql"), actions: rule.actions.map((action, at) => actionOf(field, at, action)) }
+    return ask({
+      label: "Change rule",
+      question: `Change the rule ${name}? The change also applies to the messages that it has not read yet.\n${await warningsOf(field, body.actions.length)}`,
+      act: () => call(["rules", name], { method: "PUT", body, prefer: "keep-paused" }),
+      done
+    })
+  }
   return (
-    <More label="Change the SQL">
-      <Form
-        key={rule.sql}
-        label="Save"
-        send={(field) =>
-          ask({
-            label: "Change rule",
-            question: `Change the SQL of ${name}? The new SQL also applies to the messages that the rule has not read yet.`,
-            act: () => call(["rules", name], { method: "PUT", body: { ...fields, sql: field("sql") } }),
-            done
-          })
-        }
-      >
+    <More label="Change the SQL or the destinations">
+      <Form key={JSON.stringify([rule.sql, rule.actions])} label="Save" send={send}>
         <TextField label="SQL" name="sql" required rows={3} cols={70} defaultValue={rule.sql} spellcheck={false} />
+        {rule.actions.map((action, at) => (
+          <div key={at} class="row whole">
+            <ActionFields action={action} at={at} />
+          </div>
+        ))}
       </Form>
     </More>
   )
+}
+
+const SourceWarnings = ({ sql }: { readonly sql: string }) => {
+  const [warnings, setWarnings] = useState<ReadonlyArray<string>>([])
+  useEffect(() => void sourceWarningsOf(sql).then(setWarnings, () => setWarnings([])), [sql])
+  return warnings.map((text) => <Notice key={text}>{text}</Notice>)
 }
 
 export const Rules = ({ item }: { readonly item: string }) => {
@@ -150,7 +222,8 @@ export const Rules = ({ item }: { readonly item: string }) => {
       {one === undefined ? null : (
         <>
           <pre>{visibleLines(one.sql)}</pre>
-          <ChangeSql rule={one} done={rules.reload} />
+          <SourceWarnings sql={one.sql} />
+          <Change rule={one} done={rules.reload} />
           <Trial rule={one.name} />
           <Errors status={one.status} />
         </>

@@ -3,12 +3,13 @@
  */
 import { advised, remedyFor } from "@effectmq/schemas/admin/problemAdvice"
 import type { JobStatus } from "@effectmq/schemas/admin/Rules"
+import { address } from "../address.js"
 import { call } from "../api.js"
 import { Act, Delete } from "../ask.js"
 import { Problems } from "../Problems.js"
 import { Needs } from "../rights.js"
 import { number } from "../text.js"
-import { Ago, type Column, Table, TextLine } from "../ui.js"
+import { Ago, type Column, State, Table, TextLine } from "../ui.js"
 
 export interface Job {
   readonly name: string
@@ -27,7 +28,7 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
     cell: (job) => {
       const { problem, waitsForMirror } = job.status
       if (isPaused(job)) return "paused"
-      if (problem !== undefined) return <strong>retrying</strong>
+      if (problem !== undefined) return <State text="retrying" is="unwell" />
       return waitsForMirror === undefined ? "running" : `waiting for mirror ${waitsForMirror}`
     }
   }
@@ -47,7 +48,14 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
               done={reload}
             />
           </Needs>{" "}
-          <Delete path={[`${noun}s`, job.name]} question={`Delete the ${noun} ${job.name}?`} done={reload} />
+          <Delete
+            path={[`${noun}s`, job.name]}
+            question={`Delete the ${noun} ${job.name}?`}
+            done={() => {
+              reload()
+              if (address.peek().item !== "") location.assign(`#/${noun}s`)
+            }}
+          />
         </>
       )
     }

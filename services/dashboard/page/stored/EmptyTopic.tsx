@@ -4,9 +4,9 @@
 import type { Consent } from "@effectmq/schemas/admin/Queries"
 import { recordCountOf } from "@effectmq/schemas/admin/topicLoss"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
+import { tenant } from "../address.js"
 import { call } from "../api.js"
-import { ask } from "../ask.js"
-import { useMayChange } from "../rights.js"
+import { ask, Button } from "../ask.js"
 import { count, short } from "../text.js"
 
 interface EmptyTopicProps {
@@ -19,12 +19,14 @@ const filledOf = (partitions: ReadonlyArray<TopicPartition>) =>
   partitions.filter(({ endOffset, startOffset }) => endOffset > startOffset)
 
 export const EmptyTopic = ({ done, name, partitions }: EmptyTopicProps) => {
-  const mayChange = useMayChange()
-  if (!mayChange || filledOf(partitions).length === 0) return null
+  if (filledOf(partitions).length === 0) return null
   const countAndAsk = async () => {
+    // The user may go to another tenant while the partitions are trimmed.
+    const inTenant = { tenant: tenant.peek() }
     const counting = call<ReadonlyArray<TopicPartition>>(["topics", name, "partitions"], { query: { count: "records" } })
     const filled = filledOf(await counting.catch(() => partitions))
-    const trimAll = async (query: Consent) => {
+    const trimAll = async (consent: Consent) => {
+      const query = { ...inTenant, ...consent }
       for (const { endOffset, partition } of filled)
         await call(["partitions", name, "trim"], { method: "POST", query, body: { partition, beforeOffset: endOffset } })
     }
@@ -36,9 +38,5 @@ export const EmptyTopic = ({ done, name, partitions }: EmptyTopicProps) => {
       done
     })
   }
-  return (
-    <button type="button" class="small" onClick={() => void countAndAsk()}>
-      Empty
-    </button>
-  )
+  return <Button label="Empty" act={countAndAsk} />
 }

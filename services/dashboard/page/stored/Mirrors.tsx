@@ -2,6 +2,7 @@
  * Mirrors of other clusters with their lag; one of them with its charts, problems, topics and differences from the source.
  */
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { isLagKnown } from "@effectmq/schemas/admin/isLagKnown"
 import { problemsOfMirror } from "@effectmq/schemas/admin/problemAdvice"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
@@ -11,7 +12,7 @@ import { useLive } from "../live.js"
 import { Options } from "../Options.js"
 import { Problems } from "../Problems.js"
 import { count, date, duration, number, short, visible } from "../text.js"
-import { actionsColumn, ItemHead, Name, NameLink, Problem, Table, TextLine } from "../ui.js"
+import { actionsColumn, ItemHead, Name, NameLink, Notice, Problem, State, Table, TextLine } from "../ui.js"
 import { AddMirror } from "./AddMirror.js"
 
 /** Only a topic that is being copied has a lag. A zero for the others would say that they are complete. */
@@ -20,10 +21,12 @@ const ifCopying = (topics: ReadonlyArray<MirroredTopicView>, textOf: (copying: R
   return copying.length === 0 ? "–" : textOf(copying)
 }
 
-const lagOf = (topics: ReadonlyArray<MirroredTopicView>): string =>
-  topics.some(({ unknownPartitions }) => unknownPartitions > 0)
-    ? "unknown"
-    : number(topics.reduce((sum, { lag }) => sum + lag, 0))
+/** While the mirror cannot follow its source, the lag is that of the last contact. */
+const lagOf = (topics: ReadonlyArray<MirroredTopicView>): string => {
+  const lag = topics.reduce((sum, topic) => sum + topic.lag, 0)
+  if (topics.every(isLagKnown)) return number(lag)
+  return lag === 0 ? "unknown" : `${number(lag)} or more`
+}
 
 const behindOf = (topics: ReadonlyArray<MirroredTopicView>): string =>
   duration(topics.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds), 0))
@@ -67,7 +70,7 @@ const Differences = ({ mirror: { differences = [], isCompared } }: Pick<MirrorPr
 
 /** Only the answer to a promotion has its warnings, so they are passed to `warn`. */
 const Actions = ({
-  mirror: { differences = [], isPausedByRestore, name, state },
+  mirror: { differences = [], isPausedByRestore, name, state, warnings: known },
   done,
   warn
 }: MirrorProps & { readonly warn: (warnings: ReadonlyArray<string>) => void }) => {
@@ -75,10 +78,16 @@ const Actions = ({
     const { differences: left = [], warnings } = await call<MirrorView>(["mirrors", name, verb], { method: "POST", body: {} })
     warn([...warnings, ...left.map(({ text }) => text)].map((warning) => `Mirror ${name}: ${warning}`))
   }
-  const risks = differences
-    .filter(({ area, opensRights }) => area === "records" || opensRights === true)
-    .map(({ text }) => ` Note: ${visible(text)}.`)
-  const effect = state === "copying" ? ` Its topics become writable with the records that they have now.${risks.join("")}` : ""
+  const notesIn = (texts: ReadonlyArray<string>) =>
+    texts
+      .slice(0, 10)
+      .map((text) => `\nNote: ${visible(text)}.`)
+      .join("")
+  const risks = differences.filter(({ area, opensRights }) => area === "records" || opensRights === true).map(({ text }) => text)
+  const effect =
+    state === "copying"
+      ? ` Copying ends for good. Its topics become writable with the records that they have now, so the source's newest records may be missing.${notesIn([...risks, ...known])}`
+      : ""
   return (
     <div class="acts">
       {isPausedByRestore === true ? (
@@ -93,7 +102,7 @@ const Actions = ({
         <>
           <Act
             label="Promote"
-            question={`Promote the mirror ${name}, if its source is quiet and fully copied?`}
+            question={`Promote the mirror ${name}, if its source is quiet and fully copied? Copying then ends for good, and its topics become writable.${notesIn(known)}`}
             act={post("promote")}
             done={done}
           />
@@ -156,7 +165,7 @@ export const Mirrors = ({ item }: { readonly item: string }) => {
       {item === "" ? null : <ItemHead place="mirrors" all="All mirrors" name={item} />}
       <Problem of={mirrors} />
       {warnings.map((text) => (
-        <Problem key={text} of={text} />
+        <Notice key={text}>{visible(text)}</Notice>
       ))}
       <Table<MirrorView>
         label="Mirrors"
@@ -173,7 +182,10 @@ export const Mirrors = ({ item }: { readonly item: string }) => {
           {
             head: "Problems",
             right: true,
-            cell: ({ problems, topics }) => number(problems.length + topics.filter(({ problem }) => problem !== undefined).length)
+            cell: (mirror) => {
+              const { length } = problemsOfMirror(mirror)
+              return <State text={number(length)} is={length === 0 ? "well" : "unwell"} />
+            }
           },
           actionsColumn((mirror) => <Actions mirror={mirror} done={mirrors.reload} warn={setWarnings} />)
         ]}

@@ -11,8 +11,9 @@ import { ContentFields, Figures, RepeatForm, RouteLink, textHeadersOf } from "..
 import { GroupsOfTopic } from "../kafka/Groups.js"
 import { useLive } from "../live.js"
 import { bytes, duration, number, short } from "../text.js"
-import { ChoiceField, Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
+import { ChoiceField, Form, InputField, ItemHead, More, Name, Problem } from "../ui.js"
 import { EmptyTopic } from "./EmptyTopic.js"
+import { Partitions } from "./Partitions.js"
 import { Records } from "./Records.js"
 
 export const dayMs = 86_400_000
@@ -85,6 +86,7 @@ const Produce = ({ topic, done }: { readonly topic: Topic; readonly done: () => 
   <RepeatForm
     label="Produce"
     send={async (field) => {
+      if (field("tombstone") === "on" && field("key") === "") throw new Error("a tombstone needs the key that it deletes")
       const content = field("tombstone") === "on" ? {} : { payload: field("payload"), subject: field("subject") || undefined }
       const partition = field("partition") === "" ? undefined : Number(field("partition"))
       const body = { key: field("key") || undefined, partition, headers: textHeadersOf(field), ...content }
@@ -113,9 +115,13 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
   const partitions = useLive<ReadonlyArray<TopicPartition>>(["topics", name, "partitions"])
   const [revision, setRevision] = useState(0)
   const [showsGroups, setShowsGroups] = useState(false)
+  const [showsPartitions, setShowsPartitions] = useState(false)
   const topic = asked.data
-  const sum = (of: (partition: TopicPartition) => number) => partitions.data?.reduce((total, one) => total + of(one), 0) ?? 0
-  const records = partitions.data && sum((one) => one.endOffset - one.startOffset)
+  // The last figures of an offline partition must not be shown as current, or be counted for a question.
+  const offsets = partitions.error === undefined ? partitions.data : undefined
+  const counted = offsets && recordCountOf(offsets)
+  const sum = (of: (partition: TopicPartition) => number) => offsets?.reduce((total, one) => total + of(one), 0) ?? 0
+  const records = offsets && sum((one) => one.endOffset - one.startOffset)
   const refresh = () => {
     setRevision((before) => before + 1)
     partitions.reload()
@@ -123,26 +129,29 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
   return (
     <>
       <ItemHead place="topics" all="All topics" name={name}>
-        <RouteLink to={["kafka", name]} />
-        <button type="button" class="small" onClick={refresh}>
-          Refresh
-        </button>
-        {topic?.cleanup === "compact" ? null : <EmptyTopic name={name} partitions={partitions.data ?? []} done={refresh} />}
-        <Delete
-          path={["topics", name]}
-          question={`Delete the topic ${short(name)} and ${partitions.data === undefined ? "all its records" : recordCountOf(partitions.data).text}?`}
-          done={() => {
-            location.hash = "#/topics"
-          }}
-        />
+        {topic && (
+          <>
+            <RouteLink to={["kafka", name]} />
+            <button type="button" class="small" onClick={refresh}>
+              Refresh
+            </button>
+            {topic.cleanup === "compact" ? null : <EmptyTopic name={name} partitions={offsets ?? []} done={refresh} />}
+            <Delete
+              path={["topics", name]}
+              query={{ confirmed: counted?.count }}
+              question={`Delete the topic ${short(name)} and ${counted?.text ?? "all its records"}?`}
+              done={() => location.assign("#/topics")}
+            />
+          </>
+        )}
       </ItemHead>
-      <Problem of={partitions} />
+      <Problem of={asked.error ?? partitions} />
       {topic === undefined ? null : (
         <>
           <Figures
             of={[
               ["Records", number(records)],
-              ["Size", partitions.data === undefined ? "–" : bytes(sum((one) => one.sizeBytes))],
+              ["Size", offsets === undefined ? "–" : bytes(sum((one) => one.sizeBytes))],
               ["Partitions", topic.partitions],
               ["Retention", topic.cleanup === "compact" ? "compacted" : limitsOf(topic)],
               ["Storage", topic.engine],
@@ -160,21 +169,9 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
               <summary>Consumer groups</summary>
               {showsGroups ? <GroupsOfTopic topic={name} /> : null}
             </details>
-            <details class="more">
-              <summary>Offsets by partition</summary>
-              <Table<TopicPartition>
-                label="Offsets"
-                items={partitions.data}
-                id={(each) => each.partition}
-                none="No partitions."
-                columns={[
-                  { head: "Partition", cell: (each) => each.partition },
-                  { head: "Records", cell: (each) => number(each.endOffset - each.startOffset), right: true },
-                  { head: "Start offset", cell: (each) => number(each.startOffset), right: true },
-                  { head: "End offset", cell: (each) => number(each.endOffset), right: true },
-                  { head: "Size", cell: (each) => bytes(each.sizeBytes), right: true }
-                ]}
-              />
+            <details class="more" onToggle={(event) => setShowsPartitions(event.currentTarget.open)}>
+              <summary>Offsets by partition{topic.owners === undefined ? "" : ", and their nodes"}</summary>
+              {showsPartitions ? <Partitions topic={topic} offsets={offsets} /> : null}
             </details>
           </div>
           <Records topic={topic} revision={revision} />

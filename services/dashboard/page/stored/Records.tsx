@@ -4,8 +4,10 @@
 import type { BrowsedRecord, RecordPage } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { useEffect, useState } from "preact/hooks"
+import { recordFormats } from "@effectmq/schemas/admin/recordFormats"
+import { useChoice, useFilter, useSwitch } from "../address.js"
 import { call, type Query } from "../api.js"
-import { type Format, formats, keyQuery } from "../content/formats.js"
+import { type Format, keyQuery } from "../content/formats.js"
 import { count, instant } from "../text.js"
 import { Field, InputField, Problem, Table, useSettled } from "../ui.js"
 import { RecordHeaders, RecordPart, saveRecords } from "./RecordParts.js"
@@ -13,7 +15,8 @@ import { RecordHeaders, RecordPart, saveRecords } from "./RecordParts.js"
 const tailMs = 1000
 const tailRowsMax = 200
 
-type Start = "newest" | "oldest" | "time" | "offset"
+const starts = ["newest", "oldest", "time", "offset"] as const
+type Start = (typeof starts)[number]
 
 interface Shown {
   readonly page?: RecordPage
@@ -22,10 +25,10 @@ interface Shown {
   readonly hasSkipped?: boolean
 }
 
-const FormatField = (field: { readonly label: string; readonly format: Format; readonly set: (format: Format) => void }) => (
+const FormatField = (field: { readonly label: string; readonly format: Format; readonly set: (format: string) => void }) => (
   <Field label={field.label}>
-    <select value={field.format} onChange={(event) => field.set(event.currentTarget.value as Format)}>
-      {formats.map((format) => (
+    <select value={field.format} onChange={(event) => field.set(event.currentTarget.value)}>
+      {recordFormats.map((format) => (
         <option key={format}>{format}</option>
       ))}
     </select>
@@ -81,23 +84,25 @@ const startQuery = (start: Start, value: string): Query => {
 
 /** `revision`: another one reads the page again. */
 export const Records = ({ topic, revision }: { readonly topic: Topic; readonly revision: number }) => {
-  const [partition, setPartition] = useState("")
-  const [start, setStart] = useState<Start>("newest")
-  const [value, setValue] = useState("")
-  const [text, setText] = useState("")
-  const [key, setKey] = useState("")
-  const [keyFormat, setKeyFormat] = useState<Format>("auto")
-  const [valueFormat, setValueFormat] = useState<Format>("auto")
+  const [partition, setPartition] = useFilter("partition")
+  const [start, setStart] = useChoice("start", starts)
+  const [value, setValue] = useFilter("from")
+  const [text, setText] = useFilter("contains")
+  const [key, setKey] = useFilter("key")
+  const [keyFormat, setKeyFormat] = useChoice("keys", recordFormats)
+  const [valueFormat, setValueFormat] = useChoice("values", recordFormats)
   const [saveProblem, setSaveProblem] = useState<string>()
-  const [isLive, setLive] = useState(false)
+  const [isLive, setLive] = useSwitch("live")
   const [turned, setTurned] = useState<{ readonly of: string; readonly query: Query }>()
   const soughtKey = useSettled(key)
-  const filter = { partition: partition || undefined, contains: useSettled(text) || undefined, ...keyQuery(soughtKey, keyFormat) }
+  const contains = useSettled(text)
+  const search = contains === "" ? {} : { contains, keysAs: keyFormat, valuesAs: valueFormat }
+  const filter = { partition: partition || undefined, ...search, ...keyQuery(soughtKey, keyFormat) }
   const first = startQuery(start, useSettled(value))
   const chosen = JSON.stringify([filter, first, isLive, revision])
   const query = { ...filter, ...(isLive ? {} : turned?.of === chosen ? turned.query : first) }
   const { error, hasSkipped, page } = usePage(topic.name, query, isLive, isLive ? 0 : revision)
-  const isSearch = filter.contains !== undefined || soughtKey !== ""
+  const isSearch = contains !== "" || soughtKey !== ""
   const save = () =>
     saveRecords(topic.name, page?.records ?? []).then(
       () => setSaveProblem(undefined),
@@ -121,7 +126,7 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
             value={start}
             disabled={isLive}
             onChange={(event) => {
-              setStart(event.currentTarget.value as Start)
+              setStart(event.currentTarget.value)
               setValue("")
             }}
           >
@@ -137,6 +142,7 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
             key={start}
             {...(start === "time" ? { type: "datetime-local" } : { type: "number", min: 0 })}
             step="1"
+            defaultValue={value}
             disabled={isLive}
             onInput={(event) => setValue(event.currentTarget.value)}
           />

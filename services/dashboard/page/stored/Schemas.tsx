@@ -4,9 +4,9 @@
 import { indentJson } from "@effectmq/schemas/json/ExactJson"
 import type { SchemaCheckCount, SchemaVersion, SubjectSummary } from "@effectmq/schemas/admin/Registry"
 import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
-import { useState } from "preact/hooks"
-import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { useFilter } from "../address.js"
+import { call, Refused } from "../api.js"
+import { Act, ask } from "../ask.js"
 import { useLive } from "../live.js"
 import { number, short, visibleLines } from "../text.js"
 import {
@@ -88,8 +88,17 @@ const Bindings = ({ subject }: { readonly subject?: string }) => {
                 onInvalid,
                 deadLetterTopic: onInvalid === "dead-letter" ? field("deadLetterTopic") : undefined
               }
-              await call(["schema-bindings", field("target"), field("name")], { method: "PUT", body })
-              bindings.reload()
+              const path = ["schema-bindings", field("target"), field("name")]
+              const put = (mustBeNew: boolean) => call(path, { method: "PUT", body, mustBeNew })
+              return put(true).then(bindings.reload, (error) => {
+                if (!(error instanceof Refused && error.error === "Exists")) throw error
+                return ask({
+                  label: "Replace",
+                  question: `Replace the binding? At present, ${short(error.message)}. Its messages will only be checked against ${short(subject)}.`,
+                  act: () => put(false),
+                  done: bindings.reload
+                })
+              })
             }}
           >
             <Field label="To">
@@ -115,7 +124,11 @@ const Register = ({ of, done }: { readonly of?: SubjectSummary; readonly done: (
       label="Register"
       send={async (field) => {
         const body = { type: of?.type ?? field("type"), schema: field("schema") }
-        await call(["schemas", of?.subject ?? field("subject"), "versions"], { method: "POST", body })
+        await call(["schemas", of?.subject ?? field("subject"), "versions"], {
+          method: "POST",
+          body,
+          mustBeNew: of === undefined
+        })
         done()
       }}
     >
@@ -138,17 +151,44 @@ const Register = ({ of, done }: { readonly of?: SubjectSummary; readonly done: (
 
 const textOf = ({ schema, type }: SchemaVersion): string => visibleLines(type === "PROTOBUF" ? schema : indentJson(schema))
 
+interface DeleteSchemaProps {
+  readonly label: string
+  readonly what: string
+  readonly path: ReadonlyArray<string>
+  /** It is soft-deleted already. */
+  readonly isDeleted: boolean
+  readonly done: () => void
+}
+
+const DeleteSchema = ({ done, isDeleted, label, path, what }: DeleteSchemaProps) => (
+  <Act
+    label={isDeleted ? `${label} permanently` : label}
+    question={`Delete ${what}? ${isDeleted ? "Records that use its ids can no longer be decoded." : "Its ids can still be read."}`}
+    act={(consent) => call(path, { method: "DELETE", query: { permanent: String(isDeleted), ...consent } })}
+    done={done}
+  />
+)
+
 const OneSubject = ({ subject }: { readonly subject: string }) => {
   const summary = useLive<SubjectSummary>(["schemas", subject])
-  const [chosen, choose] = useState<string>()
+  const [chosen, choose] = useFilter("version")
   const { data } = summary
   const versions = [...(data?.versions ?? []), ...(data?.deletedVersions ?? [])].sort((left, right) => right - left)
-  const version = chosen ?? data?.versions.at(-1) ?? versions[0]
+  const version = versions.find((one) => String(one) === chosen) ?? data?.versions.at(-1) ?? versions[0]
   const shown = useLive<SchemaVersion>(version === undefined ? undefined : ["schemas", subject, "versions", String(version)])
-  const isDeleted = data?.versions.length === 0
   return (
     <>
-      <ItemHead place="schemas" all="All subjects" name={subject} />
+      <ItemHead place="schemas" all="All subjects" name={subject}>
+        {data && (
+          <DeleteSchema
+            label="Delete subject"
+            what={`the subject ${short(subject)} with all its versions`}
+            path={["schemas", subject]}
+            isDeleted={data.versions.length === 0}
+            done={() => location.assign("#/schemas")}
+          />
+        )}
+      </ItemHead>
       <Problem of={summary} />
       {data === undefined ? null : (
         <>
@@ -162,13 +202,12 @@ const OneSubject = ({ subject }: { readonly subject: string }) => {
                 ))}
               </select>
             </Field>
-            <Act
-              label={isDeleted ? "Delete permanently" : "Delete"}
-              question={`Delete ${short(subject)}? ${isDeleted ? "Records that use its ids can no longer be decoded." : "Its ids can still be read."}`}
-              act={(consent) =>
-                call(["schemas", subject], { method: "DELETE", query: { permanent: String(isDeleted), ...consent } })
-              }
-              done={() => location.assign("#/schemas")}
+            <DeleteSchema
+              label="Delete version"
+              what={`version ${version} of ${short(subject)}`}
+              path={["schemas", subject, "versions", String(version)]}
+              isDeleted={data.deletedVersions.some((one) => one === version)}
+              done={summary.reload}
             />
           </div>
           <p class="quiet">
@@ -178,6 +217,7 @@ const OneSubject = ({ subject }: { readonly subject: string }) => {
           <Register of={data} done={summary.reload} />
           <More label="Change the compatibility">
             <Form
+              key={data.compatibility}
               label="Save"
               send={(field) =>
                 call(["schema-config"], { method: "PATCH", body: { subject, compatibility: field("level") } }).then(
@@ -185,13 +225,7 @@ const OneSubject = ({ subject }: { readonly subject: string }) => {
                 )
               }
             >
-              <Field label="Compatibility">
-                <select name="level">
-                  {levels.map((level) => (
-                    <option key={level}>{level}</option>
-                  ))}
-                </select>
-              </Field>
+              <ChoiceField label="Compatibility" name="level" choices={levels} chosen={data.compatibility} />
             </Form>
           </More>
           <Bindings subject={subject} />

@@ -2,7 +2,7 @@
  * The list of stored topics, with their sizes and rates.
  */
 import type { TopicDetails } from "@effectmq/schemas/admin/Topics"
-import { useState } from "preact/hooks"
+import { useChoice } from "../address.js"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
@@ -22,7 +22,7 @@ const TopicName = ({ mirror, topic }: TopicDetails) => (
 )
 
 const List = () => {
-  const [order, setOrder] = useState("name")
+  const [order, setOrder] = useChoice("order", ["name", "size", "rate"])
   const byName = useSearch()
   // The other orders change all the time, so they have only a first page.
   const search =

@@ -3,6 +3,7 @@
  * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
 import { type ConnectorOptions, type IcebergOptions, maskedSecret, type ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { isObject } from "effect/Predicate"
 import { urlsOfHosts } from "./PostgresUrl.js"
 
 export const hidden = maskedSecret
@@ -94,6 +95,16 @@ export const secretsIn = (options: ConnectorOptions): ReadonlyArray<string> | un
   })
   return found.length === 0 ? undefined : found
 }
+
+const restored = (given: unknown, shown: unknown, stored: unknown): unknown => {
+  if (typeof given === "string") return given === shown ? stored : given
+  if (!isObject(given) || !isObject(shown) || !isObject(stored)) return given
+  return Object.fromEntries(Object.entries(given).map(([key, value]) => [key, restored(value, shown[key], stored[key])]))
+}
+
+/** Puts the stored secrets into the fields that a caller has sent back as `withoutSecrets` showed them. */
+export const withKeptSecrets = (given: unknown, stored: ConnectorOptions): unknown =>
+  restored(given, withoutSecrets(stored), stored)
 
 export const referencesIn = (options: ConnectorOptions): ReadonlyArray<SecretReference> => {
   const found = new Map<string, SecretReference>()
