@@ -5,9 +5,9 @@ import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Delete } from "../ask.js"
+import { askIfNeeded, Delete } from "../ask.js"
 import { date, number, short } from "../text.js"
-import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, ChangeButton, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
 const limits = [
   ["connectionsMax", "Connections"],
@@ -18,11 +18,68 @@ const limits = [
 
 const shown = (limit: number | undefined) => (limit === undefined ? "no limit" : number(limit))
 
+interface TenantFormProps {
+  readonly tenants: ReadonlyArray<TenantSummary> | undefined
+  /** The name of the tenant whose row has opened the form. */
+  readonly edited?: string
+  readonly done: () => void
+}
+
+const TenantForm = ({ done, edited, tenants }: TenantFormProps) => {
+  const [name, setName] = useState(edited ?? "")
+  // An empty field removes a limit, so the fields begin with what the tenant has.
+  const known = tenants?.find((each) => each.name === name)
+  return (
+    <Form
+      label="Save"
+      send={(field) => {
+        const body = Object.fromEntries(limits.map(([key]) => [key, field(key) === "" ? null : Number(field(key))]))
+        const zeros = limits.filter(([key]) => body[key] === 0 && known?.[key] !== 0).map(([, label]) => label.toLowerCase())
+        return askIfNeeded({
+          label: "Save",
+          question:
+            zeros.length === 0
+              ? undefined
+              : `Allow the tenant ${short(name)} no ${zeros.join(" and no ")}? A limit of 0 locks its clients out. For no limit, leave the field empty.`,
+          act: () => call(["tenants", field("name")], { method: "PUT", body }),
+          done: () => {
+            setName("")
+            done()
+          }
+        })
+      }}
+    >
+      <InputField
+        label="Name"
+        name="name"
+        required
+        maxLength={128}
+        autocomplete="off"
+        defaultValue={edited}
+        readOnly={edited !== undefined}
+        onInput={(event) => setName(event.currentTarget.value)}
+      />
+      {limits.map(([key, label]) => (
+        <Field label={label} key={key}>
+          <input name={key} type="number" min="0" placeholder="no limit" defaultValue={String(known?.[key] ?? "")} />
+        </Field>
+      ))}
+      {edited === undefined ? null : (
+        <button type="button" onClick={done}>
+          Cancel
+        </button>
+      )}
+    </Form>
+  )
+}
+
 export const Tenants = () => {
   const tenants = useLive<ReadonlyArray<TenantSummary>>(["tenants"])
-  const [name, setName] = useState("")
-  // An empty field removes a limit, so the fields begin with what the tenant has.
-  const known = tenants.data?.find((each) => each.name === name)
+  const [edited, setEdited] = useState<string>()
+  const done = () => {
+    setEdited(undefined)
+    tenants.reload()
+  }
   return (
     <>
       <Problem of={tenants} />
@@ -35,42 +92,27 @@ export const Tenants = () => {
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           ...limits.map(([key, head]) => ({ head, cell: (each: TenantSummary) => shown(each[key]), right: true })),
           { head: "Created", cell: (each) => date(each.createdAtMs) },
-          actionsColumn((each) =>
-            each.name === "default" ? null : (
-              <Delete
-                path={["tenants", each.name]}
-                question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
-                done={tenants.reload}
-              />
-            )
-          )
+          actionsColumn((each) => (
+            <div class="acts">
+              <ChangeButton onClick={() => setEdited(each.name)} />
+              {each.name === "default" ? null : (
+                <Delete
+                  path={["tenants", each.name]}
+                  question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
+                  done={tenants.reload}
+                />
+              )}
+            </div>
+          ))
         ]}
       />
-      <More label="Create or change a tenant">
-        <Form
-          label="Save"
-          send={async (field) => {
-            const body = Object.fromEntries(limits.map(([key]) => [key, field(key) === "" ? null : Number(field(key))]))
-            await call(["tenants", field("name")], { method: "PUT", body })
-            setName("")
-            tenants.reload()
-          }}
-        >
-          <InputField
-            label="Name"
-            name="name"
-            required
-            maxLength={128}
-            autocomplete="off"
-            onInput={(event) => setName(event.currentTarget.value)}
-          />
-          {limits.map(([key, label]) => (
-            <Field label={label} key={key}>
-              <input name={key} type="number" min="0" placeholder="no limit" defaultValue={String(known?.[key] ?? "")} />
-            </Field>
-          ))}
-        </Form>
-      </More>
+      {edited === undefined ? (
+        <More label="Create or change a tenant">
+          <TenantForm tenants={tenants.data} done={done} />
+        </More>
+      ) : (
+        <TenantForm key={edited} tenants={tenants.data} edited={edited} done={done} />
+      )}
     </>
   )
 }
