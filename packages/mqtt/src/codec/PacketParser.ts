@@ -78,6 +78,7 @@ export class PacketParser {
   /** What came while the parser was stopped. */
   private held: Array<Buffer> = []
   private running = false
+  private afterRun: (() => void) | undefined = undefined
   /** The whole packets that `defer` has put aside, and an estimate of their memory. */
   private deferred: Array<Buffer> | undefined = undefined
   deferredBytes = 0
@@ -154,6 +155,12 @@ export class PacketParser {
     return unread
   }
 
+  /** Calls `task` when the handler has returned. Until then, `takeUnread` would miss the rest of the chunk that is being parsed. */
+  whenIdle(task: () => void): void {
+    if (this.running) this.afterRun = task
+    else task()
+  }
+
   /** Drops everything; later chunks are ignored. */
   close(): void {
     this.closed = true
@@ -170,10 +177,10 @@ export class PacketParser {
         let start = 0
         if (this.partialLength > 0) start = this.fillPartial(chunk)
         const rest = this.consume(chunk, start)
-        if (this.closed) return
+        if (this.closed) break
         if (this.stopped) {
           if (rest < chunk.length) this.held.unshift(rest === 0 ? chunk : chunk.subarray(rest))
-          return
+          break
         }
         chunk = this.held.shift()
       }
@@ -186,6 +193,9 @@ export class PacketParser {
       this.running = false
       this.publish?.release()
     }
+    const { afterRun } = this
+    this.afterRun = undefined
+    afterRun?.()
   }
 
   /** Hands over the packets in `chunk` from `start` on; gives the position of the first byte that is left for later. */

@@ -4,7 +4,7 @@
 import { anyTransportKindOf } from "@effectmq/network/connections/Connection"
 import { requestsByConnection } from "@effectmq/network/listeners/Inlet"
 import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
-import type { Authenticated } from "../ConnectionContext.js"
+import type { Authenticated, ClientIds } from "../ConnectionContext.js"
 import { encodeAuth } from "../../../codec/Auth.js"
 import { encodeConnack } from "../../../codec/Connack.js"
 import { type ConnackFields, type ConnectPacket, packetSizeLimit, remainingLengthMax, type Will } from "../../../codec/Packets.js"
@@ -204,7 +204,7 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
     isWaiting
   }
   machine.connection.answering(true)
-  context.clientIds?.place(request, (place, settled) => {
+  const placed: Parameters<ClientIds["place"]>[1] = (place, settled) => {
     const { relay } = context
     machine.connection.answering(false)
     if (!isWaiting()) {
@@ -227,7 +227,11 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
       const why = place.is === "unavailable" ? place.why : "the session is on another node"
       refuseLogin(machine, { reasonCode: ReasonCode.serverUnavailable, message: `${why}: try again`, tenant: principal.tenant })
     }
-  })
+  }
+  // A node without shard groups answers at once, while the parser is still in the chunk that has CONNECT and the packets after it.
+  context.clientIds?.place(request, (place, settled) =>
+    place.is === "there" ? machine.parser.whenIdle(() => placed(place, settled)) : placed(place, settled)
+  )
 }
 
 const refuseLogin = (machine: ConnectionMachine, refusal: Refusal): void => {
