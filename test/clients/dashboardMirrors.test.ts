@@ -102,10 +102,19 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
     await region("Lag").getByText("0 records").waitFor()
     await look("one")
     await confirm("Promote")
-    await page.getByText("Mirror sales: the group billing has members at the source").waitFor()
+    await page.getByRole("note").getByText("Mirror sales: the group billing has members at the source").waitFor()
     await rows("Mirrored topics").toEqual(["sales promoted 1 – –"])
     await confirm("Delete")
     await page.getByText("Mirror not found.").waitFor()
+  })
+
+  it("counts a mistyped topic as a problem, and refuses to promote a mirror without topics", async () => {
+    await mirror("typo", {})
+    await open("mirrors")
+    await rows("Mirrors").toEqual([`typo copying ${source.address} 0 – – 1 Promote Fail over Delete`])
+    await confirm("Promote")
+    await page.getByRole("dialog", { name: /ends for good.*topic typo: the source does not show it/ }).getByText("it has copied no topic").waitFor()
+    await page.getByRole("button", { name: "Cancel" }).click()
   })
 
   it("sorts the topics by size and rate, and marks a mirrored one, which an agent sees too", async () => {
@@ -197,5 +206,18 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
     log.clusterId = markup
     await rows("Mirrored topics").toEqual([expect.stringContaining(`the source is now the cluster ${shownMarkup}`)])
     await look("stopped")
+  })
+
+  it("marks the lag as unknown while the source is down, and links the alarm to the mirror", async () => {
+    await source.createTopic("lost")
+    await mirror("lost", { lagAlarmSeconds: 1 })
+    await caughtUp(source, target, "lost")
+    await source.process.stop()
+    await open("")
+    await region("Backlog").getByRole("listitem").filter({ hasText: /lost.*unknown/ }).waitFor()
+    await page.getByRole("link", { name: "Mirror lost" }).click()
+    await rows("Mirrors").toEqual([expect.stringMatching(/^lost copying \S+ 1 unknown /)])
+    await page.getByRole("button", { name: "Fail over" }).click()
+    await page.getByRole("dialog", { name: /newest records may be missing/ }).getByRole("button", { name: "Cancel" }).click()
   })
 })

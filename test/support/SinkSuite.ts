@@ -85,6 +85,26 @@ export const sinkSuite = (kind: string, senderOf: () => Sender, { losesConfirms,
       expect(headers).toContainEqual({ name: "dead-letter-reason", value: expect.stringMatching(reason) })
     })
 
+    it.runIf(reason !== undefined)("sends dead letters again, and removes only those that have an outcome", async () => {
+      const [{ admin, connect }, name] = [senderOf(), `${kind}-again`]
+      const [target, dead] = [await open(name), `connector.${name}.dead`]
+      await connect(name, target.options, [recordOf(0, true), recordOf(1)])
+      await admin.countersReach(`connectors/${name}`, { sent: 1, deadLetters: 1, lag: 0 })
+      // These stand for records whose cause has been fixed. Their offsets are behind the target's position, and not in order.
+      for (const [n, by, offset] of [[2, name, 1], [3, name, 0], [4, "other", 0]] as const) {
+        const headers = { "dead-letter-by": `connector ${by}`, "dead-letter-source": `${name}/0/${offset}`, "dead-letter-reason": "no" }
+        await admin.call("POST", `records/${dead}`, { payload: recordOf(n).value, headers })
+      }
+      const resend = () => admin.ask("POST", `connector-dead-letters/${name}/resend`, { partition: 0, beforeOffset: 4 })
+      target.setReachable(false)
+      expect([(await resend()).status, numbersIn(await admin.records(dead))]).toEqual([503, [0, 2, 3, 4]])
+      target.setReachable(true)
+      expect((await resend()).body).toEqual({ sent: 2, rejected: 1, kept: 1, nextOffset: 4 })
+      expect((await resend()).body).toEqual({ sent: 0, rejected: 0, kept: 0, nextOffset: 4 })
+      expect([await target.stored(), numbersIn(await admin.records(dead))]).toEqual([[1, 2, 3], [0, 4]])
+      expect(numbersIn(await admin.records(name))).toEqual([0, 1])
+    })
+
     it("names the cause of an outage for the alarm, and then stores each record once", async () => {
       const [{ admin, connect, tallies }, name] = [senderOf(), `${kind}-outage`]
       const target = await open(name)
