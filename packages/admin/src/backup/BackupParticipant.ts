@@ -6,9 +6,11 @@
  * - The scope of the HTTP request owns the captured files.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import type { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
 import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import { type BackupFindings, BackupRefused, BackupRpcs, backupChannel } from "@effectmq/schemas/rpc/BackupRpcs"
+import { IsDeletedShard } from "@effectmq/storage/ports/EngineBackup"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
@@ -19,6 +21,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import * as Scope from "effect/Scope"
 import { type EngineFiles, type PreparedEngines, prepareEngines } from "./prepareEngines.js"
+import { watchDeletions } from "./watchDeletions.js"
 
 export const pauseMsMax = 3_000
 /** How long a request waits for its capture. An HTTP client such as `fetch` gives up after five minutes. */
@@ -45,6 +48,7 @@ const make = Effect.gen(function* () {
   const services = yield* Effect.context<ShardEngines>()
   const { groups, transport } = yield* ClusterContext
   const layerScope = yield* Effect.scope
+  const deletions = yield* watchDeletions
   const pausesById = new Map<string, Scope.Closeable>()
   let current: Request | undefined
 
@@ -73,7 +77,9 @@ const make = Effect.gen(function* () {
         const request = yield* Effect.retry(requestOf(backupId), Schedule.upTo(Schedule.spaced(20), { duration: arrivalMsMax }))
         if (request.attemptScope !== undefined) yield* Scope.close(request.attemptScope, Exit.void)
         request.attemptScope = yield* childOf(request.scope)
+        if (transport !== undefined) yield* deletions.settled
         request.prepared = yield* prepareEngines.pipe(
+          Effect.provideService(IsDeletedShard, deletions.isDeleted),
           Scope.provide(request.attemptScope),
           Effect.provide(services),
           Effect.mapError(refused)
@@ -137,4 +143,4 @@ export class BackupParticipant extends Context.Service<BackupParticipant, Effect
   "@effectmq/admin/BackupParticipant"
 ) {}
 
-export const layer: Layer.Layer<BackupParticipant, never, ShardEngines> = Layer.effect(BackupParticipant, make)
+export const layer: Layer.Layer<BackupParticipant, never, ShardEngines | Metadata> = Layer.effect(BackupParticipant, make)

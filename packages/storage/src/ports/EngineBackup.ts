@@ -1,6 +1,8 @@
 /**
  * A copy of a storage engine as of one moment: files that, in an empty directory, are an engine with the same shards.
  */
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { Stream } from "effect/Stream"
@@ -21,6 +23,14 @@ export const fileOfBytes = (path: string, bytes: Uint8Array): BackupFile => ({
   sizeBytes: bytes.length,
   read: (position, bytesMax) => Effect.succeed(bytes.subarray(position, position + bytesMax))
 })
+
+/** Tells an engine that prepares a backup which shards only wait for their removal. It may leave their records out. */
+export class IsDeletedShard extends Context.Reference("@effectmq/storage/EngineBackup/IsDeletedShard", {
+  defaultValue:
+    () =>
+    (_id: ShardId): boolean =>
+      false
+}) {}
 
 /** A backup whose slow preparations are done, so that several engines can be captured within one short pause. */
 export interface PreparedBackup {

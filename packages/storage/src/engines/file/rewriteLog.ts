@@ -11,8 +11,8 @@ import { frameKind } from "./wal/WalFrame.js"
 
 const tryAgain = (message: string) => definiteError({ reason: "locked", message })
 
-/** Writes all that was appended so far to segments. */
-export const flushLog = async (log: FileLog): Promise<void> => {
+/** Resolves when all that was appended so far is durable in the write-ahead log. */
+export const syncLog = async (log: FileLog): Promise<void> => {
   if (log.wal.error !== undefined) throw log.wal.error
   const nobody = new FileShard(log, { tenant: "", topic: "", partition: 0 }, 0, { durability: "fsync", cleanup: "delete" })
   await new Promise<void>((resolve, reject) =>
@@ -20,6 +20,11 @@ export const flushLog = async (log: FileLog): Promise<void> => {
       new LogEntry(frameKind.mark, nobody, new Uint8Array(0), "fsync", 0, 0, (error) => (error ? reject(error) : resolve()))
     )
   )
+}
+
+/** Writes all that was appended so far to segments. */
+export const flushLog = async (log: FileLog): Promise<void> => {
+  await syncLog(log)
   const sequence = log.wal.cutSequence
   const ends = Array.from(log.writeBehind.dirty, (shard) => ({ shard, end: shard.committed }))
   await log.checkpoint("segments")

@@ -6,20 +6,26 @@
  * Segments that the log needs no more keep their files until `release`. Files of the write-ahead log are used again and again, so they are
  * copied at once, into the folder `copy`; for that long the log takes new files instead.
  *
+ * The copy has no records of removed shards, unless the disk is full. A shard that is deleted but not yet removed is copied without its records.
+ *
  * A damaged segment is copied as it is, with zeros for what cannot be read, and the copy says so. Its other records may be the last that exist.
  */
 import { join } from "node:path"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../../disk/Disk.js"
+import { StorageError } from "../../../StorageError.js"
 import { definiteError } from "../../../WriteOutcome.js"
-import { type Catalog, encodeCatalogInSteps } from "../checkpoints/Catalog.js"
+import { type Catalog, type CatalogShard, encodeCatalogInSteps } from "../checkpoints/Catalog.js"
+import { dropRemovedRecords, findShards, removalCountOf } from "../erasure.js"
 import type { FileLog } from "../FileLog.js"
+import type { FileShard } from "../FileShard.js"
 import type { NeededFile } from "../wal/LargeBatches.js"
 import { type ScrubReports, scrubTails } from "../recovery/Scrub.js"
 import type { Segment } from "../segments/Segment.js"
 import { SegmentCheck } from "./SegmentCheck.js"
 import type { ShardsSnapshot, SnapshotSegment } from "../checkpoints/ShardsSnapshot.js"
-import { corrupt } from "../../../disk/StorageFailure.js"
+import { corrupt, isNoSpace } from "../../../disk/StorageFailure.js"
 import { withCatalog } from "../checkpoints/withCatalog.js"
 
 export interface CopiedFile {
@@ -167,21 +173,35 @@ const copyWal = async (log: FileLog, walSequence: number, open: OpenFiles): Prom
   }
 }
 
+/** The shards keep their offsets, so the frames and journal entries that follow still fit. */
+function* withoutRecordsOf(emptied: ReadonlySet<number>, shards: Iterable<CatalogShard>): Generator<CatalogShard> {
+  for (const shard of shards) {
+    const startOffset = Math.max(shard.startOffset, shard.storedOffset)
+    yield emptied.has(shard.number) ? { ...shard, startOffset, segments: [] } : shard
+  }
+}
+
 /** The object of a segment's file takes about a kilobyte, so it is made only when the iteration reaches it. */
-const captureFiles = async (log: FileLog, catalog: Catalog<ShardsSnapshot>, open: OpenFiles): Promise<Iterable<CopiedFile>> => {
+const captureFiles = async (
+  log: FileLog,
+  catalog: Catalog<ShardsSnapshot>,
+  open: OpenFiles,
+  deleted: ReadonlyArray<FileShard>
+): Promise<Iterable<CopiedFile>> => {
   const source = (name: string, bytes: number, inspection: Inspection, overlays?: NeededFile["unadopted"]) =>
     new OnDisk(open, join(log.segmentsDirectory, name), `segments/${name}`, bytes, inspection, overlays)
   // The sizes of all other files are noted before the first `await`, at the moment of the catalog. The rest reads only these notes.
   const largeByName = new Map(Array.from(log.large.files(), (file) => [file.segment.name, file]))
+  const emptied = new Set(deleted.filter((shard) => !log.large.hasFiles(shard)).map(({ number }) => number))
   const { file: tails } = log.carried
   const tailsCopies = tails === undefined ? [] : [source(`${tails.name}.log`, tails.sizeBytes, ofWal)]
   const walCopies = await copyWal(log, catalog.walSequence, open)
 
-  const encoded = await encodeCatalogInSteps(catalog)
+  const encoded = await encodeCatalogInSteps({ ...catalog, shards: withoutRecordsOf(emptied, catalog.shards) })
   const steps = new Steps("storage.file-log-copy")
   const segments: Array<SnapshotSegment> = []
   for (const noted of catalog.shards.segments()) {
-    segments.push(noted)
+    if (!emptied.has(noted.segment.shardNumber)) segments.push(noted)
     if (steps.isDue()) await steps.pause()
   }
   function* files(): Generator<CopiedFile> {
@@ -203,12 +223,29 @@ const captureFiles = async (log: FileLog, catalog: Catalog<ShardsSnapshot>, open
   return { [Symbol.iterator]: files }
 }
 
-export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
+/** Moves the records of the deleted shards to their own segments, where the copy can leave them out. */
+const separateDeleted = async (log: FileLog, deleted: ReadonlyArray<FileShard>): Promise<void> => {
+  if (log.wal.error !== undefined || removalCountOf(log) + deleted.length === 0) return
+  try {
+    if (deleted.some(({ tail }) => tail.count > 0)) await log.checkpoint("segments")
+    await dropRemovedRecords(log)
+  } catch (error) {
+    // A node with a full disk or a damaged journal needs its backup most.
+    if (!isNoSpace(error) && !(error instanceof StorageError)) throw error
+  }
+}
+
+export const prepareCopy = async (
+  log: FileLog,
+  reports: ScrubReports,
+  isDeleted: (id: ShardId) => boolean = () => false
+): Promise<FileLogCopy> => {
   const { disk, options } = log
   if (log.isCopied) throw definiteError({ reason: "locked", message: "another copy is being made" })
   const open: OpenFiles = { disk, files: new Set() }
   const releaseSegments = log.holdSegments()
   let captured: Promise<Iterable<CopiedFile>> | undefined
+  let deleted: ReadonlyArray<FileShard> = []
   const release = async () => {
     captured ??= Promise.reject(definiteError({ reason: "closed", message: "the copy was cancelled" }))
     await captured.catch(() => undefined)
@@ -219,6 +256,8 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
   try {
     // A damaged write-ahead log or file of carried tails would keep the whole copy from opening. They can be repaired from memory now.
     if (log.wal.error === undefined) for await (const _ of scrubTails(log, reports));
+    deleted = await findShards(log, ({ id }) => isDeleted(id))
+    await separateDeleted(log, deleted)
     // Records that are in segments need not be copied from the write-ahead log.
     await log.checkpoint()
     disk.makeDirectory(join(options.directory, folder))
@@ -226,5 +265,10 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
     await release()
     throw error
   }
-  return { capture: () => (captured ??= withCatalog(log, (catalog) => captureFiles(log, catalog, open))), release }
+  // A name may have been used again since the preparation.
+  const stillDeleted = () => deleted.filter(({ id }) => isDeleted(id))
+  return {
+    capture: () => (captured ??= withCatalog(log, (catalog) => captureFiles(log, catalog, open, stillDeleted()))),
+    release
+  }
 }

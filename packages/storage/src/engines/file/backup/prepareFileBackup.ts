@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { BackupFile, CapturedBackup, PreparedBackup } from "../../../ports/EngineBackup.js"
+import { type BackupFile, type CapturedBackup, IsDeletedShard, type PreparedBackup } from "../../../ports/EngineBackup.js"
 import type { StorageError } from "../../../StorageError.js"
 import type { FileLog } from "../FileLog.js"
 import { type CopiedFile, prepareCopy } from "./FileLogCopy.js"
@@ -23,8 +23,9 @@ const asBackupFile = (file: CopiedFile): BackupFile => ({
 
 export const prepareFileBackup = (log: FileLog, reports: ScrubReports): Effect.Effect<PreparedBackup, StorageError, Scope> =>
   Effect.gen(function* () {
+    const isDeleted = yield* IsDeletedShard
     const copy = yield* Effect.acquireRelease(
-      copying("the log", () => prepareCopy(log, reports)),
+      copying("the log", () => prepareCopy(log, reports, isDeleted)),
       (prepared) => Effect.promise(prepared.release)
     )
     const pause = Effect.acquireRelease(

@@ -45,6 +45,7 @@ export class CarriedTails {
   /** The scrub has found the file damaged, so the next checkpoint replaces it. */
   isDamaged = false
   #generation = 0
+  #expiredGeneration = 0
 
   constructor(readonly log: CarryingLog) {}
 
@@ -56,6 +57,11 @@ export class CarriedTails {
   /** Whether so many of the file's records were removed that a checkpoint should replace it. */
   get isMostlyObsolete(): boolean {
     return this.file !== undefined && this.file.sizeBytes > 2 * this.log.tails.sizeBytes
+  }
+
+  /** The next checkpoint writes a new file, which lacks the records of the shards that have been removed or flushed so far. */
+  expire(): void {
+    this.#expiredGeneration = this.#generation
   }
 
   /** Puts the carried batches back into the tails of the catalog's shards. Rejects with `corrupt` if the file is damaged. */
@@ -83,7 +89,7 @@ export class CarriedTails {
     const { disk, segmentsDirectory } = this.log
     if (carried.length === 0) return this.#replace(undefined)
     const kept = this.isDamaged || !(await this.#isIntact()) ? undefined : this.file
-    const isNew = kept === undefined || kept.sizeBytes > 1.5 * carriedBytes
+    const isNew = kept === undefined || kept.generation <= this.#expiredGeneration || kept.sizeBytes > 1.5 * carriedBytes
     const target = isNew ? tailsFileOf(++this.#generation) : kept
     try {
       this.log.audit.beforeWrite(target.logPath(segmentsDirectory))

@@ -75,8 +75,12 @@ export class Compaction {
     return false
   }
 
-  /** Replaces a sealed segment, batch for batch. */
-  async convert(shard: FileShard, source: Segment, filter: (batch: Uint8Array) => Promise<Uint8Array>): Promise<void> {
+  /** Replaces a sealed segment, batch for batch. A batch for which the filter returns undefined is left out. */
+  async convert(
+    shard: FileShard,
+    source: Segment,
+    filter: (batch: Uint8Array) => Promise<Uint8Array | undefined>
+  ): Promise<void> {
     await this.#swap(shard, [source], this.#rewrite(shard, [source], { endOffset: source.clean ? source.endOffset : 0, filter }))
   }
 

@@ -28,7 +28,7 @@ export class WalFile {
   referencedBytes = 0
   /** Up to where the file is synced. */
   durable = 0
-  /** True when nothing more may be written, because a failed write left bytes behind. */
+  /** True when nothing more may be written, for example because a failed write left bytes behind. */
   sealed = false
 
   constructor(
@@ -261,13 +261,22 @@ export class WalFiles {
     }
   }
 
-  /** No file that exists now is used again: the log goes on in a new one, and these are removed when they are released. */
-  retireAll(): void {
+  /** No file that exists now is used again: each is removed when it is released. */
+  retire(): void {
     for (const { file } of this.spares.splice(0)) this.#remove(file)
     for (const { file } of this.older) this.#retired.add(file)
-    if (this.current === undefined) return
-    this.#retired.add(this.current.file)
-    this.current.sealed = true
+    if (this.current !== undefined) this.#retired.add(this.current.file)
+  }
+
+  /** The next frame goes into another file. */
+  sealCurrent(): void {
+    if (this.current !== undefined) this.current.sealed = true
+  }
+
+  /** The log goes on in a new file at once, and all others are removed when they are released. */
+  retireAll(): void {
+    this.retire()
+    this.sealCurrent()
   }
 
   /** The path of the newest file, if somebody has removed it. What is written to such a file is lost with the process. */
