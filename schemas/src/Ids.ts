@@ -23,6 +23,9 @@ export const defaultTenant = TenantId.make("default")
 export const TopicName = name("topic", 249, /^[A-Za-z0-9._-]+$/).pipe(Schema.brand("TopicName"))
 export type TopicName = typeof TopicName.Type
 
+/** Name of an API key or a certificate authority. A URL would resolve a name of dots. */
+export const ObjectName = name("name", 128, /^[A-Za-z0-9][A-Za-z0-9._-]*$/)
+
 /** Number of a node in its cluster, from 1. */
 export const NodeId = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 2147483647 })).pipe(Schema.brand("NodeId"))
 export type NodeId = typeof NodeId.Type

@@ -19,6 +19,9 @@ import { headerBytesMax, ofMetadata } from "./http/AdminRequest.js"
 import { signInPath } from "./callers/AdminGuard.js"
 import { AdminServer, type ApiApp, withErrors } from "./AdminServer.js"
 import * as AlarmsResource from "./status/AlarmsResource.js"
+import * as ApiKeysResource from "./access/ApiKeysResource.js"
+import * as AuthoritiesResource from "./access/AuthoritiesResource.js"
+import { acceptClusterTokens } from "./callers/clusterTokens.js"
 import * as AuditResource from "./audit/AuditResource.js"
 import * as BackupResource from "./backup/BackupResource.js"
 import * as BacklogResource from "./clients/BacklogResource.js"
@@ -85,6 +88,8 @@ const ownHandlers = [
   ...FleetResource.handlers,
   ...LoginsResource.handlers,
   ...RolesResource.handlers,
+  ...ApiKeysResource.handlers,
+  ...AuthoritiesResource.handlers,
   ...AclResource.handlers,
   ...BansResource.handlers,
   ...TopicsResource.handlers,
@@ -197,7 +202,13 @@ const mounted = Layer.effectDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     const { gate } = server
-    yield* Effect.all([enforceBans(gate), followLogins(gate), acceptTokens(gate), auditWrongTokens(gate)])
+    yield* Effect.all([
+      enforceBans(gate),
+      followLogins(gate),
+      acceptTokens(gate),
+      acceptClusterTokens(gate),
+      auditWrongTokens(gate)
+    ])
     const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
     const served = withResources(resources)
     const whole = yield* WholeChanges.make

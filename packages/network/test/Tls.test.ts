@@ -70,7 +70,8 @@ describe("client certificates", () => {
       expect(peers[0]?.connection.peerCertificate).toEqual({
         commonName: "sensor-1",
         subject: "O=EffectMQ tests,OU=Sensors,CN=sensor-1",
-        fingerprint256: expect.stringMatching(/^([0-9A-F]{2}:){31}[0-9A-F]{2}$/)
+        fingerprint256: expect.stringMatching(/^([0-9A-F]{2}:){31}[0-9A-F]{2}$/),
+        authorityIds: [expect.stringMatching(/^[0-9a-f]{64}$/)]
       })
     })
   )

@@ -25,6 +25,12 @@ export interface ClientCertificate {
   readonly subject: string
   /** The subject alternative names, as `X509Certificate.subjectAltName` gives them. */
   readonly alternativeNames?: string | undefined
+  /** It is empty if a proxy has verified the certificate. */
+  readonly fingerprint256?: string | undefined
+  /** The key hashes of the authority that has signed it and of those above that one, as far as the listener's own file has them. */
+  readonly authorityIds?: ReadonlyArray<string> | undefined
+  /** Set if its authority or its name has chosen a tenant. The certificate then counts in no other. */
+  readonly tenant?: string | undefined
 }
 
 export interface Credentials {

@@ -152,11 +152,19 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
       return identity
     })
 
+  /** Only the node at which a user has signed in has the password. */
+  const lookUpAsUser = (user: string, password: Uint8Array) =>
+    password.length === 0
+      ? Effect.fail(
+          new AuthenticationFailed({ reason: "unavailable", message: "the directory cannot be asked without a password" })
+        )
+      : byPassword(user, password)
+
   return {
     name,
     takes: "password",
     // Without an account, only the user may be able to read its groups.
-    follow: account === undefined ? byPassword : lookUp,
+    follow: account === undefined ? lookUpAsUser : lookUp,
     identify: ({ explain, password, username = "" }) => {
       if (username === "" || username.length > nameLengthMax || password.length > passwordBytesMax)
         return Effect.succeed(undefined)

@@ -7,21 +7,32 @@
  * - Where there is no such tenant the whole may be the name of a user of the listener's tenant (none is added with a colon any more,
  *   some were); else the client is refused: who
  *   mistypes a tenant must not find itself in another one.
- * - A certificate speaks for users of the listener's tenant only: whoever asks for another tenant needs a password there.
+ * - A certificate's authority or its name `<tenant>:<user>` chooses a tenant, which then takes the place of the listener's. A client that asks
+ *   for another tenant needs a password there.
  * - A client of a tenant that does not exist is refused, also where the listener is of that tenant.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/image/Image"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
-import { AuthenticationFailed, type Credentials } from "./Authenticator.js"
+import { AuthenticationFailed, type ClientCertificate, type Credentials } from "./Authenticator.js"
+import { admitsOperatorCertificates, certificateOwnerOf } from "./authentication/certificateTenant.js"
 import { withoutCertificate } from "./authentication/certificateUser.js"
 import type { FollowRights } from "./core/RightsChange.js"
 
+/** `tenant` is undefined if the certificate chooses none. */
+export type CertificatePlace = { readonly tenant: string | undefined } | { readonly refusal: string }
+
 export interface TenancyService {
+  /**
+   * Where a certificate belongs whose user name is `name`, or why it cannot log in. If it chooses no tenant, it is judged for `asked`.
+   * Without this member, every certificate belongs to its listener's tenant.
+   */
+  readonly placeCertificate?: (certificate: ClientCertificate, name: string | undefined, asked: string) => CertificatePlace
   /** The credentials as the tenant's authenticator is to see them. Refusals (`not-authorized`) are recorded. */
   locate(credentials: Credentials): Credentials | AuthenticationFailed
   /** The tenant that `locate` would choose, or the listener's if it would refuse. Records nothing. */
@@ -71,6 +82,18 @@ export const layer = (given: Options<TenancyOptions> = {}): Layer.Layer<Tenancy,
         (options.current.tenantInUsername ?? true) ? parseUsername(username) : undefined
 
       return {
+        placeCertificate: (certificate, name, asked) => {
+          const image = metadata.image()
+          const owner = certificateOwnerOf(image, certificate)
+          if ("refusal" in owner || owner.tenant !== undefined) return owner
+          const named = askedBy(name)?.tenant
+          // The users of `default` may have rights in the whole cluster, so a name never leads there.
+          const isOffered = named !== undefined && named !== defaultTenant && image.tenantsById.has(named)
+          const isNamed = isOffered && userOf(image, asked, name ?? "") === undefined
+          return admitsOperatorCertificates(image, isNamed ? named : asked)
+            ? { tenant: isNamed ? named : undefined }
+            : { refusal: "the tenant accepts only the certificates of its own authorities" }
+        },
         tenantOf: ({ tenant, username }) => {
           const asked = askedBy(username)?.tenant
           return asked !== undefined && metadata.image().tenantsById.has(asked) ? asked : tenant

@@ -7,6 +7,7 @@ import * as SchemaGetter from "effect/SchemaGetter"
 import * as Struct from "effect/Struct"
 import { PutAclBody } from "../admin/Acl.js"
 import { AmqpBindingBody, PutAmqpExchangeBody, PutAmqpPolicyBody, PutAmqpQueueBody } from "../admin/Amqp.js"
+import { PutAuthorityBody } from "../admin/Authorities.js"
 import { SchemaBody } from "../admin/Registry.js"
 import { PutGrantBody, PutRoleBody } from "../admin/Roles.js"
 import { PutConnectorBody, PutRuleBody } from "../admin/Rules.js"
@@ -63,6 +64,7 @@ export const TenantEntry = Schema.Struct({
   acl: listOf(AclEntry),
   aclDefault: Schema.optional(AclEffect),
   users: mapOf(PutUserBody),
+  authorities: mapOf(PutAuthorityBody),
   topics: mapOf(TopicEntry),
   exchanges: mapOf(PutAmqpExchangeBody),
   queues: mapOf(PutAmqpQueueBody),

@@ -57,27 +57,14 @@ export const planFile = Effect.fnUntraced(function* (admin: AdminPort, file: Clu
   }
   for (const tenant of pruneTenants ? tenantsByName.keys() : []) {
     if (tenant === defaultTenant || Object.hasOwn(file.tenants, tenant)) continue
-    // The tenant must not be open to everybody once its rules are gone, because its removal can still fail.
-    const scope = { admin, query: { tenant }, entry: { aclDefault: "deny" as const }, environment, prune: true, isNew: false }
-    const steps = (yield* planKinds(scope).pipe(about(`tenant ${tenant}`))).toReversed().flat()
-    removals.push(withTurn(steps, "first"), withTurn(steps, undefined), withTurn(steps, "last"), [tenantRemoval(admin, tenant)])
+    const params = { name: tenant }
+    const { loss } = yield* admin("GET /tenants/:name/contents", { params }).pipe(about(`tenant ${tenant}`))
+    // `runPlan` has asked for consent to the step's loss before it runs any step.
+    const run = () => admin("DELETE /tenants/:name", { params, query: { loss: "accept" } })
+    removals.push([{ action: "remove", tenant, kind: "tenant", name: tenant, details: "with all that it has", loss, run }])
   }
   const plan: Plan = { steps: [...changes, ...removals].flat(), kept: kept.flat() }
   return plan
-})
-
-/** The topics that outlive their owners, such as those of dead letters, would keep the tenant from being deleted. */
-const tenantRemoval = (admin: AdminPort, tenant: string): Step => ({
-  action: "remove",
-  tenant,
-  kind: "tenant",
-  name: tenant,
-  details: "with all its remaining data",
-  run: Effect.fnUntraced(function* (consent) {
-    for (const { name } of yield* admin("GET /topics", { query: { tenant } }))
-      yield* unlessMissing(admin("DELETE /topics/:name", { params: { name }, query: { tenant, ...consent } }))
-    yield* admin("DELETE /tenants/:name", { params: { name: tenant } })
-  })
 })
 
 /** One line of the preview. */

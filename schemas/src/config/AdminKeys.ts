@@ -26,8 +26,7 @@ export const adminKeys = {
     fallback: 1000,
     min: 1,
     max: 1_000_000,
-    unit: "per node",
-    doc: "Maximum number of sign-ins. Beyond it, the oldest sign-in of the tenant that has the most ends, and the broker logs a warning."
+    doc: "Maximum number of sign-ins in the cluster. Beyond it, the oldest sign-in of the tenant that has the most ends, and the broker logs a warning."
   }),
   "admin.connectionsMax": integer({
     fallback: 512,

@@ -71,8 +71,13 @@ export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: Tenan
 /**
  * Refused while the tenant has topics, users or queues; its rules, bans and definitions go with it.
  * With `asVirtualHost`, its users, its queues and the topics of its streams go too.
+ * With `withEverything`, all its users, queues and topics go. If they are too many for one command, it deletes a portion and keeps the tenant.
  */
-export const DeleteTenant = command("DeleteTenant", { tenant, asVirtualHost: Schema.optional(Schema.Boolean) })
+export const DeleteTenant = command("DeleteTenant", {
+  tenant,
+  asVirtualHost: Schema.optional(Schema.Boolean),
+  withEverything: Schema.optional(Schema.Boolean)
+})
 
 /** Defaults: engine file, 1 partition, cleanup delete, durability fsync, everything kept, nothing bound. */
 export const CreateTopic = command("CreateTopic", {

@@ -22,6 +22,8 @@ import { rocketmq } from "./commands/RocketMq.js"
 import { delayed, retained } from "./commands/Message.js"
 import { mirror } from "./commands/Mirror.js"
 import { pub } from "./commands/Pub.js"
+import { apiKey } from "./commands/ApiKey.js"
+import { authority } from "./commands/Authority.js"
 import { role } from "./commands/Role.js"
 import { route } from "./commands/Route.js"
 import { rule } from "./commands/Rule.js"
@@ -63,6 +65,8 @@ export const commands = [
   user,
   acl,
   role,
+  apiKey,
+  authority,
   auth,
   ban,
   session,

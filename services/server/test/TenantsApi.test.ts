@@ -55,7 +55,7 @@ describe("tenants", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.effect("stay while they have users or topics, and the first one stays for ever", () =>
+  it.effect("need consent to go with their users or topics, and the first one stays for ever", () =>
     Effect.gen(function* () {
       yield* api("/tenants/shop", put({}))
       for (const [path, body] of [
@@ -63,11 +63,30 @@ describe("tenants", () => {
         ["/topics/orders?tenant=shop", {}]
       ] as const) {
         expect((yield* api(path, put(body))).status).toBe(201)
-        expect(yield* api("/tenants/shop", remove)).toMatchObject({ status: 409, body: { error: "TenantInUse" } })
+        expect(yield* api("/tenants/shop", remove)).toMatchObject({ status: 409, body: { error: "ConsentRequired" } })
         expect((yield* api(path, remove)).status).toBe(204)
       }
       expect((yield* api("/tenants/shop", remove)).status).toBe(204)
       expect(yield* api("/tenants/default", remove)).toMatchObject({ status: 409, body: { error: "TenantInUse" } })
+    }).pipe(Effect.provide(layer()))
+  )
+
+  it.effect("go in one request with more users and topics than one command can delete", () =>
+    Effect.gen(function* () {
+      const tenant = "t".repeat(128)
+      yield* api(`/tenants/${tenant}`, put({}))
+      const names = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(200, "d"))
+      yield* api(`/devices?tenant=${tenant}`, { method: "POST", body: { names } })
+      for (const path of [`/topics/orders?tenant=${tenant}`, "/topics/orders"]) yield* api(path, put({}))
+      expect((yield* api(`/tenants/${tenant}/contents`)).body).toMatchObject({
+        counts: { users: 500, topics: 1 },
+        needsConsent: true
+      })
+      expect((yield* api(`/tenants/${tenant}?loss=accept`, remove)).status).toBe(204)
+      expect((yield* api(`/tenants/${tenant}`, put({}))).status).toBe(201)
+      expect((yield* api(`/tenants/${tenant}/contents`)).body.counts).toEqual({})
+      expect((yield* api("/topics/orders")).status).toBe(200)
+      expect((yield* api("/tenants/default?loss=accept", remove)).status).toBe(409)
     }).pipe(Effect.provide(layer()))
   )
 

@@ -32,7 +32,8 @@ export const clusterRoutes = expand(`
   GET /amqp-nodes /amqp-certificates /amqp-metrics /amqp-parameters
   PUT|DELETE /amqp-parameters/:name /amqp-shovels/:name
   POST /amqp-shovels/:name/restart
-  PUT|DELETE /tenants/:name /amqp/operator-policies/:name
+  GET /tenants/:name/contents
+  PUT|DELETE /tenants/:name /authorities/:name /amqp/operator-policies/:name
   PUT /password-policy /connectors/:name /mirrors/:name
   POST /auth/try /connectors/:name/compare /mirrors/:name/compare /storage/open /encryption/rotate /amqp/definitions`)
 
@@ -43,7 +44,9 @@ export const tenantRoutes = expand(`
   POST /users/import /users/:name/compare /devices /acl/rules /acl/rules/:id/move /acl/import /acl/try /acl/try/rule /routing/try /rules/try
   PUT|DELETE /roles/:name/grants/:kind/:grantee /acl/rules/:id /bans/:kind/:value /sealed/:target/:name
   PUT /acl/default
-  GET|POST /access-keys
+  GET|POST /access-keys /api-keys
+  GET|DELETE /api-keys/:name
+  GET /authorities
   DELETE /access-keys/:id /connections/:id /amqp-connections/:id
   GET /backlog /connections /client-errors /retained /delayed /subscribers /subscriptions /slow-subscribers /sessions
   GET /topics /topics/:name /topics/:name/partitions /topics/:name/export/plan /groups /rocketmq-groups

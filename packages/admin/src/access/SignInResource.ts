@@ -10,7 +10,8 @@ import * as Effect from "effect/Effect"
 import { handle } from "../http/handle.js"
 import { AdminCaller, administrator } from "../AdminCaller.js"
 import { addressOf, banned, bearerOf, noRole, sameText, hasLeft, tooManyGuesses, unauthorized } from "../callers/AdminGuard.js"
-import { audited, badRequest, done, notFound, ok } from "../http/AdminRequest.js"
+import { audited, badRequest, done, notFound, ofMetadata, ok } from "../http/AdminRequest.js"
+import { IsViewCall } from "../callers/IsViewCall.js"
 import { AdminServer } from "../AdminServer.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "../callers/principalCallers.js"
 
@@ -93,7 +94,11 @@ const signIn = handle(coreRoutes, "POST /sign-in", function* (request) {
   const onEvicted = (evicted: { readonly endsAtMs: number }) => {
     hasEndedAnother = evicted.endsAtMs > Date.now()
   }
-  const token = signIns.open({ ...login, endsAtMs }, { countMax: options.current.countMax, onEvicted })
+  const signedIn = { ...login, endsAtMs }
+  const limit = { countMax: options.current.countMax, onEvicted }
+  // RabbitMQ's HTTP API signs its callers in by itself, and its tokens never leave this node.
+  const stored = (yield* IsViewCall) ? undefined : signIns.cluster?.open(signedIn, limit)
+  const token = (stored && (yield* stored)) ?? signIns.open(signedIn, limit)
   if (hasEndedAnother) yield* Effect.logWarning("a sign-in was ended to make room for another: see admin.signIn.countMax")
   yield* audited(caller.tenant ?? defaultTenant, "sign-in", caller.user ?? "with the admin token")
   const { role = "viewer", tag, tenant, user = null } = caller
@@ -113,7 +118,10 @@ const whoAsks = handle(coreRoutes, "GET /sign-in", function* () {
 
 const signOut = handle(coreRoutes, "DELETE /sign-in", function* () {
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
-  if (bearer !== undefined) (yield* gate).signIns.close(bearer)
+  const { signIns } = yield* gate
+  if (bearer === undefined) return done
+  signIns.close(bearer)
+  yield* Effect.mapError(signIns.cluster?.close(bearer) ?? Effect.void, ofMetadata)
   return done
 })
 

@@ -3,6 +3,8 @@
  */
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { sameTenant } from "@effectmq/metadata/core/deciders/preconditions"
+import { refusalOfDeletion } from "@effectmq/metadata/core/deciders/decideTenant"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import type { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
@@ -13,7 +15,10 @@ import * as Effect from "effect/Effect"
 import { AdminCaller } from "../AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
 import { handle } from "../http/handle.js"
+import { checkConsent } from "../callers/checkConsent.js"
 import { deleteUnusedTenant } from "./deleteUnusedTenant.js"
+import { deleteWholeTenant } from "./deleteWholeTenant.js"
+import { tenantContents } from "./tenantContents.js"
 import { IsViewCall } from "../callers/IsViewCall.js"
 import { firstOf } from "../http/NamePages.js"
 import { clear } from "./TenantRemoval.js"
@@ -86,14 +91,32 @@ const putTenant = handle(coreRoutes, "PUT /tenants/:name", function* (request) {
   return (isNew ? created : ok)(yield* show(name))
 })
 
+/** Fails if the tenant cannot be deleted at all. */
+const contentsOf = Effect.fnUntraced(function* (name: string) {
+  const image = (yield* Metadata).image()
+  const refusal = refusalOfDeletion(image, name)
+  if (refusal !== undefined && (refusal._tag === "UnknownTenant" || name === defaultTenant)) return yield* ofMetadata(refusal)
+  return yield* tenantContents(image, name)
+})
+
+const showContents = handle(coreRoutes, "GET /tenants/:name/contents", function* (request) {
+  return ok(yield* contentsOf(request.params.name))
+})
+
 const deleteTenant = handle(coreRoutes, "DELETE /tenants/:name", function* (request) {
   const { name } = request.params
-  // RabbitMQ's HTTP API deletes a virtual host with its contents.
-  yield* Effect.mapError(deleteUnusedTenant(name, yield* IsViewCall), ofMetadata)
+  const query = yield* request.query()
+  const { loss, needsConsent } = yield* contentsOf(name)
+  // RabbitMQ's HTTP API deletes a virtual host with its users and queues, but never with topics.
+  const isViewCall = yield* IsViewCall
+  if (needsConsent && !isViewCall) {
+    yield* checkConsent(query, Effect.succeed(loss))
+    yield* deleteWholeTenant(name)
+  } else yield* Effect.mapError(deleteUnusedTenant(name, isViewCall), ofMetadata)
   // Other nodes do the same; who asked hears of it when this one is done.
   yield* clear(name)
   yield* audited(name, "tenant-delete", name)
   return done
 })
 
-export const handlers = [listTenants, showTenant, putTenant, deleteTenant]
+export const handlers = [listTenants, showTenant, putTenant, showContents, deleteTenant]

@@ -1,5 +1,5 @@
 /**
- * Who may use `/api`: a caller whose bearer token is `admin.token`, the token of a sign-in, or one of an identity provider.
+ * Who may use `/api`: a caller whose bearer token is `admin.token`, the token of a sign-in or an API key, or one of an identity provider.
  *
  * Without `admin.token`, a local program needs no login. Once the broker has logins, that holds only for the broker's own account and for root.
  * A request is not local if a proxy has forwarded it, or if its `Host` or `Origin` shows that a foreign web page has sent it.
@@ -17,7 +17,7 @@ import { isLoopback } from "@effectmq/network/sockets/Loopback"
 import { isJwt } from "@effectmq/security/sasl/core/OAuthBearer"
 import { type AdminCallerService, administrator, nobody } from "../AdminCaller.js"
 import { AdminError } from "../http/AdminRequest.js"
-import { isSignInToken, type SignedIn, type SignIns } from "./SignIns.js"
+import { isApiKeyToken, isIssuedToken, type SignedIn, type SignIns } from "./SignIns.js"
 import type { WrongGuesses } from "./WrongGuesses.js"
 
 export interface SignInOptions {
@@ -130,8 +130,10 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
   const { guesses, token } = gate
   const tokens = isPrivate(request, gate) ? gate.tokens : undefined
   // After a restart every open page brings its old token. That is no guess at an admin token of another form.
-  if (isSignInToken(given) && !isSignInToken(token ?? ""))
-    return Effect.fail(unauthorized("the session has expired: sign in again"))
+  if (isIssuedToken(given) && !isIssuedToken(token ?? "")) {
+    const problem = isApiKeyToken(given) ? "the API key is unknown, revoked or expired" : "the session has expired: sign in again"
+    return Effect.fail(unauthorized(problem))
+  }
   const address = addressOf(request)
   // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
   if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
@@ -198,7 +200,7 @@ const identify = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Req
       const signedIn = gate.signIns.find(given, Date.now())
       if (signedIn !== undefined) return Effect.succeed(signedIn)
       // A local user whose sign-in has ended must not gain the rights of the machine.
-      const isChecked = isSignInToken(given) || gate.token !== undefined || gate.tokens !== undefined
+      const isChecked = isIssuedToken(given) || gate.token !== undefined || gate.tokens !== undefined
       return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
     })
   })

@@ -76,7 +76,7 @@ export const principalCallers = Effect.gen(function* () {
       Effect.flatMap((asking) => Effect.timeoutOption(Effect.interruptible(Fiber.await(asking)), refreshWaitMsMax)),
       Effect.asVoid
     )
-    return { caller, endsAtMs, refresh }
+    return { caller, endsAtMs, refresh, principal: () => current }
   }
   return { authenticator, signedIn }
 })

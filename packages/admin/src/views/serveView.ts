@@ -20,6 +20,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { addressOf, banned, isPrivate, mayGuessToken, noRole, sameText, tooManyGuesses } from "../callers/AdminGuard.js"
 import { AdminError } from "../http/AdminRequest.js"
+import { isApiKeyToken } from "../callers/SignIns.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminList, AdminView } from "../protocols/AdminView.js"
 import { requestOf } from "../forwarding/forwardedHttp.js"
@@ -150,7 +151,7 @@ export const serveView = (view: AdminView) =>
           third !== undefined && userOf(image, first, second) !== undefined && userOf(image, defaultTenant, first) === undefined
         const user = isOfTenant ? `${first}:${second}` : first
         const password = login.slice(user.length + 1)
-        if (gate.token !== undefined && sameText(password, gate.token)) return `Bearer ${password}`
+        if (isApiKeyToken(password) || (gate.token !== undefined && sameText(password, gate.token))) return `Bearer ${password}`
         if (login === view.defaultLogin && userOf(metadata.image(), defaultTenant, user) === undefined) return undefined
         const counted = (refusal: AdminError) => countedAsGuess(client, user, password, refusal)
         return `Bearer ${yield* Effect.mapError(tokenOf(client, user, password), counted)}`

@@ -266,11 +266,22 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
     }
   })
 
+  const tenantOfCertificate = (certificate: PeerCertificate | undefined): string | undefined =>
+    login.tenantOfCertificate({ tenant: parts.defaultTenant(), certificate, certificateCommonName: certificate?.commonName })
+
+  /** The tenants in which the client may be able to log in. */
+  const candidatesOf = ({ certificate, username }: LoginRequest): ReadonlyArray<string> => {
+    const chosen = tenantOfCertificate(certificate)
+    if (chosen !== undefined) return [chosen]
+    return username === undefined ? [] : parts.definitions.tenantsOfUser(username)
+  }
+
   return {
     onChange: login.onChange,
-    userOfCertificate: (certificate: PeerCertificate): string | undefined =>
-      parts.authenticator.certificateUser?.({ certificate, certificateCommonName: certificate.commonName }) ??
-      certificate.commonName,
+    userOfCertificate: (given: PeerCertificate): string | undefined => {
+      const certificate = { ...given, tenant: tenantOfCertificate(given) }
+      return parts.authenticator.certificateUser?.({ certificate, certificateCommonName: given.commonName }) ?? given.commonName
+    },
     relayed: (
       { clientId, principal }: Pick<RelayedClient, "principal" | "clientId">,
       address: string,
@@ -289,7 +300,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
       }
     }),
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void => {
-      const known = request.username === undefined ? [] : parts.definitions.tenantsOfUser(request.username)
+      const known = candidatesOf(request)
       if (known.length > triedTenantsMax) return done(checkedAtOpen(request))
       const refuse = Effect.delay(
         Effect.sync(() => done(undefined, performance.now() < overloadedUntilMs)),

@@ -26,6 +26,8 @@ export interface PeerCertificate {
   readonly fingerprint256: string
   /** The subject alternative names, as `X509Certificate.subjectAltName` gives them. */
   readonly alternativeNames?: string | undefined
+  /** The key hashes of the authority that has signed it and of those above that one, as far as the listener's own file has them. */
+  readonly authorityIds?: ReadonlyArray<string> | undefined
 }
 
 /** Why a connection ended, for logs, metrics and the protocol. */

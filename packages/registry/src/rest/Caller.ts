@@ -3,10 +3,11 @@
  *
  * | caller | may |
  * | --- | --- |
- * | whom the admin guard lets in: its token, a sign-in, this machine | by its role: a viewer reads all, an operator does all |
+ * | whom the admin guard lets in: its token, a sign-in, an API key, this machine | by its role: a viewer reads all, an operator does all |
  * | a user of the tenant, by Basic or a provider's token | the same by its admin role; else by the rules for `$schemas/<subject>` |
  */
 import { createHmac, randomBytes } from "node:crypto"
+import * as Headers from "effect/http/Headers"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { type AdminCallerService, mayAs } from "@effectmq/admin/AdminCaller"
 import {
@@ -20,6 +21,7 @@ import {
   tooManyGuesses,
   unauthorized
 } from "@effectmq/admin/callers/AdminGuard"
+import { isApiKeyToken } from "@effectmq/admin/callers/SignIns"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { userOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -141,13 +143,20 @@ export const makeCallers = (gate: Gate, cacheSeconds: number) =>
         const colon = login.indexOf(":")
         const [user, password] =
           colon < 0 ? ["", ""] : [login.toString("utf8", 0, colon), passwordText(login.subarray(colon + 1))]
-        if (password !== "") {
+        // A client that knows only Basic authentication sends an API key as its password.
+        const isApiKey = isApiKeyToken(password)
+        if (password !== "" && !isApiKey) {
           if (!isPrivate(request, gate)) return yield* forbidden("passwords from other machines need TLS (admin.tls.certFile)")
           return yield* asUser(tenant, address, user, password)
         }
         const token = bearerOf(request)
         // The guard lets everybody to the paths of the sign-in.
-        const guarded = Effect.provideService(guard(gate), HttpServerRequest.HttpServerRequest, request.modify({ url: "/" }))
+        const headers = isApiKey ? Headers.set(request.headers, "authorization", `Bearer ${password}`) : request.headers
+        const guarded = Effect.provideService(
+          guard(gate),
+          HttpServerRequest.HttpServerRequest,
+          request.modify({ url: "/", headers })
+        )
         return yield* Effect.catchIf(
           Effect.flatMap(guarded, (admin) =>
             (admin.tenant ?? tenant) === tenant

@@ -219,7 +219,7 @@ export class ConnectionClients {
         listener: `rocketmq.${connection.transport}`
       }
       const principal = yield* login.authenticate(credentials, {
-        tenant: accessKey?.user.tenant ?? listenerTenant,
+        tenant: accessKey?.user.tenant ?? login.tenantOfCertificate(credentials) ?? listenerTenant,
         hasUser: true
       })
       this.logOut(key)

@@ -35,9 +35,11 @@ const nameIn = ({ certificate, certificateCommonName }: Certified, source: Certi
   return source === "subject" ? distinguishedNameOf(certificate) : alternativeNameOf(certificate, prefixBySource[source])
 }
 
-/** Returns undefined if there is no certificate, or if that part of it is missing or cannot be a name. */
+/** Returns undefined if there is no certificate, or if that part of it is missing or cannot be a name. `tenant:user` gives the user. */
 export const certificateUserOf = (credentials: Certified, source: CertificateNameSource): string | undefined => {
-  const name = nameIn(credentials, source)
+  const whole = nameIn(credentials, source)
+  const tenant = credentials.certificate?.tenant
+  const name = tenant !== undefined && whole?.startsWith(`${tenant}:`) === true ? whole.slice(tenant.length + 1) : whole
   return name !== undefined && isName(name) ? name : undefined
 }
 

@@ -10,20 +10,20 @@ import { currentRequester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "../Authenticator.js"
+import { AuthenticationFailed, Authenticator, type Credentials, hasPassword, type Principal } from "../Authenticator.js"
 import { Authorizer, type Permissions, type Subject } from "../Authorizer.js"
 import { Bans } from "../Bans.js"
 import { requesterOf } from "../core/Address.js"
 import { ClientRate } from "../rates/core/ClientRate.js"
 import type { RateLimiter } from "../rates/core/RateLimiter.js"
-import { withoutCertificate } from "../authentication/certificateUser.js"
+import { type Certified, withoutCertificate } from "../authentication/certificateUser.js"
 import { checkImmediately } from "../authentication/ImmediateCheck.js"
 import { atTime } from "./atTime.js"
 import { RecordingPermissions } from "../acl/RecordingPermissions.js"
 import { failureReporter, hasFailed, PartGuard } from "../guards/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 import { type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
-import { Tenancy } from "../Tenancy.js"
+import { type CertificatePlace, Tenancy } from "../Tenancy.js"
 import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
 import { withGuardedParts } from "./guardedParts.js"
 
@@ -139,9 +139,15 @@ const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRe
     Effect.andThen(Effect.logError("a login failed", defect), Effect.fail(unavailable(tenant)))
   )
 
-/** Outside the listener's tenant a certificate counts only for a user of that tenant, and a client without a name is not anonymous. */
-const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Credentials =>
-  tenant === given.tenant ? given : { ...given, tenant, username: given.username ?? "", ...(!hasUser && withoutCertificate) }
+/**
+ * In another tenant, a certificate counts only if it has chosen none and that tenant has its user. A client without a name is not
+ * anonymous there.
+ */
+const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Credentials => {
+  if (tenant === given.tenant) return given
+  const keepsCertificate = hasUser && given.certificate?.tenant === undefined
+  return { ...given, tenant, username: given.username ?? "", ...(!keepsCertificate && withoutCertificate) }
+}
 
 /** Hashes and requests to a provider wait in the queue of the client's tenant and address. */
 const inFairTurn = <A, E>({ address, tenant }: Credentials, effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
@@ -198,8 +204,15 @@ export class Login {
   }
 
   /** The tenant that a client asks for, before it is authenticated. */
-  tenantOf(given: Pick<Credentials, "tenant" | "username">): string {
-    return this.ports.tenancy?.tenantOf(given) ?? given.tenant
+  tenantOf(given: Pick<Credentials, "tenant" | "username"> & Partial<Certified>): string {
+    const tenant = this.tenantOfCertificate(given) ?? given.tenant
+    return this.ports.tenancy?.tenantOf(tenant === given.tenant ? given : { ...given, tenant }) ?? tenant
+  }
+
+  /** The tenant that the client's certificate chooses, if any. */
+  tenantOfCertificate(given: Pick<Credentials, "tenant"> & Partial<Certified>): string | undefined {
+    const place = this.placeOf(given, given.tenant)
+    return place !== undefined && "tenant" in place ? place.tenant : undefined
   }
 
   /** Whether clients of that listener can log in by OAUTHBEARER. */
@@ -210,7 +223,7 @@ export class Login {
   /** Begins a challenge-response method, such as SCRAM. */
   exchange(method: string, given: Credentials): Effect.Effect<LoginExchange, LoginRefused> {
     return orUnavailable(this.tenantOf(given), () =>
-      Effect.flatMap(this.locate(given), (credentials) =>
+      Effect.flatMap(this.locate(given, undefined, true), (credentials) =>
         Effect.mapBoth(this.ports.authenticator.exchange(method, credentials), {
           onFailure: refusedIn(credentials),
           onSuccess: (begun): LoginExchange => ({
@@ -298,15 +311,36 @@ export class Login {
     else this.connectionsByTenant.set(tenant, count)
   }
 
-  private locate(given: Credentials, named?: NamedTenant): Effect.Effect<Credentials, LoginRefused> {
-    const credentials = this.locateNow(given, named)
+  private placeOf({ certificate, certificateCommonName }: Partial<Certified>, asked: string): CertificatePlace | undefined {
+    if (certificate === undefined) return undefined
+    const { authenticator, tenancy } = this.ports
+    return tenancy?.placeCertificate?.(
+      certificate,
+      authenticator.certificateUser?.({ certificate, certificateCommonName }),
+      asked
+    )
+  }
+
+  /** Moves the credentials into the tenant that their certificate chooses. A certificate that cannot log in leaves a password in force. */
+  private placed(given: Credentials, asked: string, hasSecret: boolean): Credentials | LoginRefused {
+    const place = this.placeOf(given, asked)
+    if (place === undefined || given.certificate === undefined) return given
+    if ("refusal" in place) return hasSecret ? { ...given, ...withoutCertificate } : notAuthorized(asked, place.refusal)
+    const { tenant } = place
+    return tenant === undefined ? given : { ...given, tenant, certificate: { ...given.certificate, tenant }, isTenantNamed: true }
+  }
+
+  private locate(given: Credentials, named?: NamedTenant, hasSecret?: boolean): Effect.Effect<Credentials, LoginRefused> {
+    const credentials = this.locateNow(given, named, hasSecret)
     return credentials instanceof LoginRefused ? Effect.fail(credentials) : Effect.succeed(credentials)
   }
 
   /** The credentials in the client's tenant. A banned client costs no password check. */
-  private locateNow(given: Credentials, named?: NamedTenant): Credentials | LoginRefused {
+  private locateNow(given: Credentials, named?: NamedTenant, hasSecret = hasPassword(given)): Credentials | LoginRefused {
     const { bans, nowMs, tenancy } = this.ports
-    const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
+    const placed = this.placed(given, named?.tenant ?? given.tenant, hasSecret)
+    if (placed instanceof LoginRefused) return placed
+    const credentials = named === undefined ? (tenancy?.locate(placed) ?? placed) : inNamedTenant(placed, named)
     if (credentials instanceof AuthenticationFailed) return refusedIn(given)(credentials)
     const { address, clientId, tenant, username: user } = credentials
     const isBanned = (name: string | undefined) => bans.banned({ tenant, clientId, address, user: name }, nowMs()) !== undefined

@@ -111,6 +111,11 @@ const guardedTenancy = (inner: TenancyService, report: ReportFailure): TenancySe
     },
     tenantOf: guard.around("tenantOf", inner.tenantOf.bind(inner), ({ tenant }) => tenant),
     exists: guard.around("exists", inner.exists.bind(inner), no),
+    ...(inner.placeCertificate && {
+      placeCertificate: guard.around("placeCertificate", inner.placeCertificate.bind(inner), () => ({
+        refusal: unavailable().message
+      }))
+    }),
     ...guardedOnChange(inner, guard)
   })
 }

@@ -10,7 +10,9 @@ import { SealedDestination } from "../../metadata/Sealing.js"
 import { Topic } from "../../metadata/Topic.js"
 import * as Acl from "../Acl.js"
 import * as Alarms from "../Alarms.js"
+import * as ApiKeys from "../ApiKeys.js"
 import { AuditPage } from "../Audit.js"
+import * as Authorities from "../Authorities.js"
 import { Backlog } from "../Backlog.js"
 import * as Bans from "../Bans.js"
 import { ChangeList } from "../Changes.js"
@@ -34,6 +36,7 @@ import * as ShardGroups from "../ShardGroups.js"
 import * as SignIn from "../SignIn.js"
 import * as Status from "../Status.js"
 import { OpenedTopicList } from "../Storage.js"
+import { TenantContents } from "../TenantContents.js"
 import * as Tenants from "../Tenants.js"
 import * as Topics from "../Topics.js"
 import * as Users from "../Users.js"
@@ -140,7 +143,28 @@ export const coreRoutes = {
     body: Tenants.PutTenantBody,
     answer: Tenants.TenantSummary
   }),
-  "DELETE /tenants/:name": administrator("Deletes a tenant without users and topics"),
+  "GET /tenants/:name/contents": administrator("What deleting the tenant would take with it", { answer: TenantContents }),
+  "DELETE /tenants/:name": administrator("Deletes a tenant with all that it has", {
+    scope: "cluster",
+    query: Queries.ConsentQuery
+  }),
+
+  "GET /api-keys": administrator("API keys, without their tokens", { query, answer: ApiKeys.ApiKeyList }),
+  "GET /api-keys/:name": administrator("One API key", { query, answer: ApiKeys.ApiKeySummary }),
+  "POST /api-keys": administrator("Creates an API key, and returns its token", {
+    query,
+    body: ApiKeys.CreateApiKeyBody,
+    answer: ApiKeys.CreatedApiKey
+  }),
+  "DELETE /api-keys/:name": administrator("Revokes an API key", { query }),
+  "GET /authorities": viewer("The tenant's certificate authorities", { query, answer: Authorities.AuthorityList }),
+  "PUT /authorities/:name": administrator("Gives a certificate authority to the tenant", {
+    scope: "cluster",
+    query,
+    body: Authorities.PutAuthorityBody,
+    answer: Authorities.AuthoritySummary
+  }),
+  "DELETE /authorities/:name": administrator("Withdraws it", { scope: "cluster", query }),
 
   "GET /users": viewer("Users, without their passwords", { query: Queries.NamesQuery, answer: Users.UserList }),
   "GET /users/:name": viewer("One user", { query, answer: Users.UserSummary }),

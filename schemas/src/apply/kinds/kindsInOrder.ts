@@ -5,6 +5,7 @@
 import type { Kind } from "../Kind.js"
 import { acl, aclDefault } from "./acl.js"
 import { bindings, exchanges, policies, queues } from "./amqp.js"
+import { authorities } from "./authorities.js"
 import { connectors, rules } from "./jobs.js"
 import { schemaBindings, schemas } from "./registry.js"
 import { grants, roles } from "./roles.js"
@@ -16,6 +17,7 @@ export const kindsInOrder: ReadonlyArray<Kind> = [
   acl,
   aclDefault,
   grants,
+  authorities,
   users,
   topics,
   exchanges,

@@ -127,6 +127,12 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "acl default": ["deny"],
   "acl try": ["publish sensors/kitchen --user alice", "deny subscribe 'sensors/#'"],
 
+  "api-key create": ["deploy --tenant acme --role administrator --for 30d"],
+  "api-key list": ["--tenant acme"],
+  "api-key delete": ["deploy --tenant acme"],
+  "authority set": ["devices acme-ca.pem --tenant acme"],
+  "authority list": ["--tenant acme"],
+  "authority delete": ["devices --tenant acme"],
   "role set": ["support --admin-role viewer --hours 'Mon-Fri 08:00-18:00' --time-zone Europe/Berlin"],
   "role list": [""],
   "role show": ["support"],

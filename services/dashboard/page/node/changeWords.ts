@@ -42,6 +42,7 @@ const nouns: Readonly<Record<string, string>> = {
   group: "consumer group",
   "rocketmq-group": "RocketMQ group",
   "access-key": "access key",
+  "api-key": "API key",
   "cluster-node": "node",
   "amqp-definitions": "RabbitMQ definitions:"
 }

@@ -90,13 +90,31 @@ const recordOfDeletedHost = (image: Image, tenant: string, atMs: number): Metada
   return { _tag: "DefinitionPut", tenant: defaultTenant, kind, name, revision: image.version + 1, value }
 }
 
-export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, atMs, tenant }) => {
-  const whole = asVirtualHost === true ? virtualHostDeletion(image, tenant) : undefined
-  if (whole !== undefined)
-    return Result.succeed({
-      events: hasQueues(image, tenant) ? [...whole, recordOfDeletedHost(image, tenant, atMs)] : whole,
-      reply: {}
-    })
+/** Users come first, so that their clients cannot create topics again. */
+function* userAndTopicDeletions(image: Image, tenant: string): Generator<MetadataEvent> {
+  for (const [, { name }] of image.usersByName.withPrefix(nameKey(tenant, ""))) yield { _tag: "UserDeleted", tenant, name }
+  for (const [, { name }] of image.topicsByName.withPrefix(nameKey(tenant, ""))) yield { _tag: "TopicDeleted", tenant, name }
+}
+
+/** The events end with the tenant's deletion, unless it has more users and topics than one command can delete. */
+const wholeDeletion = (image: Image, tenant: string): ReadonlyArray<MetadataEvent> | undefined => {
+  if (tenant === defaultTenant || !image.tenantsById.has(tenant)) return undefined
+  const events: Array<MetadataEvent> = []
+  let length = 0
+  for (const event of userAndTopicDeletions(image, tenant)) {
+    length += JSON.stringify(event).length
+    if (length > listedLengthMax) return events
+    events.push(event)
+  }
+  return [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
+}
+
+export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, atMs, tenant, withEverything }) => {
+  const whole = withEverything ? wholeDeletion(image, tenant) : asVirtualHost ? virtualHostDeletion(image, tenant) : undefined
+  if (whole !== undefined) {
+    const deletesQueues = whole.at(-1)?._tag === "TenantDeleted" && hasQueues(image, tenant)
+    return Result.succeed({ events: deletesQueues ? [...whole, recordOfDeletedHost(image, tenant, atMs)] : whole, reply: {} })
+  }
   const refusal = refusalOfDeletion(image, tenant)
   if (refusal !== undefined) return refuse(refusal)
   const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })

@@ -97,7 +97,7 @@ export interface Login {
   /** Admits a connected client again after its session has moved. Returns undefined if its login no longer holds. */
   readmit(subject: Subject, proof: string | undefined): Omit<Admission, "tenant"> | undefined
   /** The tenant that a client asks for, before it is authenticated. */
-  tenantOf(credentials: Pick<Credentials, "tenant" | "username">): string
+  tenantOf(credentials: Credentials): string
   /** Why a client that was let in may not stay; undefined: it may. */
   lossOf(subject: Subject): RightsLoss | undefined
   /** Returns how to cancel. */

@@ -17,6 +17,7 @@ import { type ConnectionHome, scanIntervalMs } from "../../connections/Connectio
 import { listenedTime } from "../../connections/listenedTime.js"
 import type { PortServer } from "../ListenerServer.js"
 import { carrySocket } from "../../sockets/SocketCarrier.js"
+import { ListedAuthorities } from "../tls/ListedAuthorities.js"
 import { acceptCertificate } from "../tls/TlsStage.js"
 import type { Config, Header, Host } from "./Binding.js"
 import { connectionIdBytes, datagramBytesMax, isLongHeader, loadQuiche, serverConfig } from "./Quiche.js"
@@ -46,6 +47,7 @@ export class QuicServer implements PortServer {
   private readonly idsByStream = new Map<QuicStream, Set<string>>()
   private readonly tokens = new RetryTokens()
   private scanTimer: NodeJS.Timeout | undefined
+  private authorities: ListedAuthorities
   private config: Config
   private local: Host = { host: "", port: 0 }
 
@@ -59,12 +61,14 @@ export class QuicServer implements PortServer {
     private readonly onAcceptError: (error: Error) => void
   ) {
     this.config = serverConfig(this.quiche, certificates, options.tls, options.applicationProtocol)
+    this.authorities = new ListedAuthorities(certificates)
     this.udp = udpSocket(options.host)
   }
 
   /** New handshakes use these from now on. @throws Error when they cannot be used; the old ones stay then */
   replace(certificates: SecureContextOptions): void {
     this.config = serverConfig(this.quiche, certificates, this.options.tls, this.options.applicationProtocol)
+    this.authorities = new ListedAuthorities(certificates)
   }
 
   begin(done: (error: NodeJS.ErrnoException | undefined) => void): void {
@@ -177,7 +181,7 @@ export class QuicServer implements PortServer {
       }
       this.gate.arrived(arrival)
       const parse = (der: Uint8Array) => new X509Certificate(der)
-      const certificate = leaf && acceptCertificate(parse(leaf), issuers.values().map(parse))
+      const certificate = leaf && acceptCertificate(parse(leaf), issuers.values().map(parse), this.authorities)
       const { budget } = carrySocket(this.home, stream, arrival, certificate)
       stream.memory = new QuicMemory(budget, this.home.memoryPools, () =>
         Math.max(0, ...stream.quic.pathStats().map(({ cwnd }) => cwnd))

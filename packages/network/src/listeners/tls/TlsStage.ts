@@ -15,6 +15,7 @@ import type { TlsOptions } from "./TlsOptions.js"
 import { type Arrival, arrivalOfSocket, shareArrival } from "../AcceptGate.js"
 import { rememberChain } from "./ClientTrust.js"
 import { HandshakeLine } from "./HandshakeLine.js"
+import { ListedAuthorities } from "./ListedAuthorities.js"
 import type { Stage } from "../ListenerServer.js"
 import { resumptionOptions } from "./resumptionOptions.js"
 
@@ -43,8 +44,12 @@ export const describeCertificate = (certificate: X509Certificate): PeerCertifica
 const chainLengthMax = 6
 
 /** Describes the verified certificate of one of our own listeners, whose `ClientTrust` can revoke it later. */
-export const acceptCertificate = (leaf: X509Certificate, issuers: Iterable<X509Certificate>): PeerCertificate => {
-  const described = describeCertificate(leaf)
+export const acceptCertificate = (
+  leaf: X509Certificate,
+  issuers: Iterable<X509Certificate>,
+  authorities: ListedAuthorities
+): PeerCertificate => {
+  const described = { ...describeCertificate(leaf), authorityIds: authorities.idsOf(leaf) }
   const chain = [leaf, ...Iterator.from(issuers).take(chainLengthMax)]
   rememberChain(
     described,
@@ -80,6 +85,7 @@ export const verifiedCertificateOf = (stream: object): PeerCertificate | undefin
 export class TlsStage {
   private readonly server: Server
   #context: SecureContextOptions
+  #authorities: ListedAuthorities
   #seed: TicketSeed
   private readonly line: HandshakeLine
 
@@ -98,6 +104,7 @@ export class TlsStage {
     })
     const asks = options.clientCertificate ?? "none"
     this.#context = context
+    this.#authorities = new ListedAuthorities(context)
     this.#seed = seeds.current()
     this.server = createServer({
       ...resumptionOptions(this.#seed, context, options),
@@ -126,7 +133,7 @@ export class TlsStage {
       }
       shareArrival(socket, arrival)
       // Behind a proxy that has named the client's certificate, the presented one is the proxy's own.
-      arrival.certificate ??= presented && acceptCertificate(presented, issuersOf(presented))
+      arrival.certificate ??= presented && acceptCertificate(presented, issuersOf(presented), this.#authorities)
       next(socket, arrival)
     })
     this.server.on("tlsClientError", (error, socket) => {
@@ -144,9 +151,11 @@ export class TlsStage {
   /** New handshakes use these from now on. @throws Error of OpenSSL when they cannot be used; the old ones stay then */
   replace(context: SecureContextOptions): void {
     const seed = this.seeds.current()
+    const authorities = context === this.#context ? this.#authorities : new ListedAuthorities(context)
     // `setTicketKeys` would let a handshake that is under way exchange a ticket of the former key for one of the new key.
     this.server.setSecureContext({ ...resumptionOptions(seed, context, this.options), ...context })
     this.#context = context
+    this.#authorities = authorities
     this.#seed = seed
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
 import { changedValueText } from "@effectmq/schemas/admin/Changes"
+import { storedSignIns } from "@effectmq/schemas/metadata/StoredSignIn"
 import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -62,7 +63,7 @@ export const changesOf = (command: MetadataCommand): ReadonlyArray<Change> => {
   }
   if (command._tag === "ChangeDefinitions") {
     return command.writes
-      .filter(({ kind }) => kind !== stoppedNodes.kind)
+      .filter(({ kind }) => kind !== stoppedNodes.kind && kind !== storedSignIns.kind)
       .map(({ kind, name, value }) => ({
         action: value === null ? "DeleteDefinition" : "PutDefinition",
         target: `${kind}/${name}`

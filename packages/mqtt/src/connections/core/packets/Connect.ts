@@ -46,8 +46,8 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   followPacketTrace(machine)
   if (parser.connectBytes !== undefined) parser.tap?.received(parser.connectBytes, 0, parser.connectBytes.length)
   machine.connect = packet
-  machine.loginTenant =
-    machine.relayed?.principal.tenant ?? context.login.tenantOf({ tenant: options.tenant, username: packet.username })
+  const credentials: Credentials = credentialsOf(machine, packet)
+  machine.loginTenant = machine.relayed?.principal.tenant ?? context.login.tenantOf(credentials)
   const refusal =
     judge(packet, options) ??
     (context.shuttingDown ? shuttingDown : judgeMemory(packet, parser.connectBytes, machine.budget.node))
@@ -58,7 +58,6 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   machine.state = "authenticating"
   machine.connectExpirySeconds = requestedExpirySeconds(packet, options)
   holdBack(machine)
-  const credentials: Credentials = credentialsOf(machine, packet)
   const { authenticationMethod: method } = packet
   if (machine.relayed !== undefined) {
     machine.authenticationMethod = method
