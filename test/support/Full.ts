@@ -194,6 +194,7 @@ export const longest = [
   "test/clients/dashboardDetails.test.ts",
   "test/clients/dashboardJobs.test.ts",
   "test/clients/dashboardMirrors.test.ts",
+  "test/clients/dashboardTruth.test.ts",
   "test/conformance/mirror/ruleOutputs.test.ts",
   "test/conformance/mirror/takeover.test.ts",
   "test/clients/dashboardRocketMq.test.ts",

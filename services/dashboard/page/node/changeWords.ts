@@ -58,6 +58,7 @@ const sentences: Readonly<Record<string, string>> = {
   "topic-produce": "produced a record to",
   "amqp-publish": "published to exchange",
   "amqp-queue-send-back": "sent back dead letters from",
+  "connector-resend": "sent again the dead letters of the connector",
   "cluster-export": "exported the",
   "mirror-promote": "promoted the mirror",
   "mirror-resume": "resumed a topic of the mirror",
