@@ -102,6 +102,9 @@ const showRole = handle(coreRoutes, "GET /roles/:name", function* (request) {
   return yield* okWithLists(yield* show(yield* tenant, request.params.name, Number.POSITIVE_INFINITY))
 })
 
+/** For the record of a change. */
+const grantText = (grant: Pick<RoleGrant, "validity"> | undefined) => grant && { granted: validityText(grant.validity) }
+
 const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision: number) =>
   grants.length === 0 ? Definitions.remove(roleGrants, grantee, revision) : Definitions.put(roleGrants, grantee, grants, revision)
 
@@ -199,16 +202,17 @@ const setGrant = (wished: { readonly validity?: Validity | undefined } | undefin
       const grants = wished === undefined ? others : [...others, { role: name, ...wished }]
       return Effect.succeed({
         steps: [Definitions.unchanged(roles, name, role.revision), storeGrants(stored, grants, revision)],
-        result: undefined
+        result: { before: grantText(before.find((grant) => grant.role === name)), after: grantText(wished) }
       })
     })
-    yield* Effect.mapError(change, asAdminError)
+    const states = yield* Effect.mapError(change, asAdminError)
     const whom = `${kind} ${grantee}`
     yield* audited(
       tenantId,
       wished ? "role-grant" : "role-revoke",
       name,
-      wished ? `to ${whom}, ${validityText(wished.validity)}` : `from ${whom}`
+      wished ? `to ${whom}, ${validityText(wished.validity)}` : `from ${whom}`,
+      states
     )
     return done
   })

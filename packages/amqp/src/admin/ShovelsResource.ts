@@ -73,14 +73,14 @@ const list = handle(amqpRoutes, "GET /amqp-shovels", function* () {
 
 const target = Effect.gen(function* () {
   const [tenantId, name] = [yield* tenant, yield* pathPart("name")]
-  const known = (yield* allShovels).find(({ shovel }) => shovel.tenant === tenantId && shovel.name === name)?.stored
-  return { tenantId, name, known }
+  const found = (yield* allShovels).find(({ shovel }) => shovel.tenant === tenantId && shovel.name === name)
+  return { tenantId, name, known: found?.stored, before: found && shownValue(found.shovel.value) }
 })
 
 const change = (tenantId: string, step: Definitions.Step) => Effect.mapError(Definitions.change(tenantId, [step]), ofMetadata)
 
 const put = handle(amqpRoutes, "PUT /amqp-shovels/:name", function* (request) {
-  const { known, name, tenantId } = yield* target
+  const { before, known, name, tenantId } = yield* target
   const { value } = yield* request.body({ hasBigInts: true })
   const shovel = shovelOf(value)
   if (typeof shovel === "string") return yield* badRequest(shovel)
@@ -89,18 +89,18 @@ const put = handle(amqpRoutes, "PUT /amqp-shovels/:name", function* (request) {
   yield* putShovel(runsIn, { tenant: tenantId, name, value }, shovel.options, () => false)
   if (known !== undefined && known.tenant !== runsIn)
     yield* change(known.tenant, Definitions.remove(connectors, known.name, known.revision))
-  yield* audited(tenantId, "amqp-shovel-put", name)
+  yield* audited(tenantId, "amqp-shovel-put", name, undefined, { before, after: shownValue(value) })
   return done
 })
 
-const existing = Effect.flatMap(target, ({ known, name, tenantId }) =>
-  known === undefined ? notFound(`there is no shovel ${name}`) : Effect.succeed({ known, name, tenantId })
+const existing = Effect.flatMap(target, ({ before, known, name, tenantId }) =>
+  known === undefined ? notFound(`there is no shovel ${name}`) : Effect.succeed({ before, known, name, tenantId })
 )
 
 const remove = handle(amqpRoutes, "DELETE /amqp-shovels/:name", function* () {
-  const { known, name, tenantId } = yield* existing
+  const { before, known, name, tenantId } = yield* existing
   yield* change(known.tenant, Definitions.remove(connectors, known.name, known.revision))
-  yield* audited(tenantId, "amqp-shovel-delete", name)
+  yield* audited(tenantId, "amqp-shovel-delete", name, undefined, { before, after: undefined })
   return done
 })
 

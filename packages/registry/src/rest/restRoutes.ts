@@ -192,8 +192,9 @@ const configure = (request: RestRequest, changes: SubjectConfig, answer: unknown
   const subject = parts.at(0)
   if ("mode" in changes) request.managed(subject)
   else request.changeable(catalog, subject)
+  const before = catalog.config(subject)
   return SchemaRegistry.configure(tenant, subject, changes, request.flag("force")).pipe(
-    Effect.tap((config) => audited(tenant, "schema-configure", subject ?? "the defaults", JSON.stringify(config))),
+    Effect.tap((after) => audited(tenant, "schema-configure", subject ?? "the defaults", JSON.stringify(after), { before, after })),
     Effect.as(answer)
   )
 }

@@ -9,6 +9,7 @@ import { Delete } from "../ask.js"
 import { useMayChange } from "../rights.js"
 import { date, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, SearchTable, useSearch } from "../ui.js"
+import { DeviceSecret } from "./DeviceSecret.js"
 
 /** Outside the tenant `default` it is limited to the user's tenant. */
 const Role = ({ now }: { readonly now: UserSummary["role"] }) => (
@@ -50,6 +51,9 @@ export const Users = () => {
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           { head: "Superuser", cell: (each) => (each.superuser ? "yes" : "no") },
           { head: "Role", cell: (each) => each.role ?? "no role" },
+          ...(users.data?.some(({ isDevice }) => isDevice) === true
+            ? [{ head: "Device secret", cell: (each: UserSummary) => each.isDevice && <DeviceSecret device={each} reload={users.reload} /> }]
+            : []),
           { head: "Changed", cell: (each) => date(each.updatedAtMs) },
           actionsColumn((each) =>
             !mayChange ? null : changed === each.name ? (

@@ -2,7 +2,8 @@
  * One device among many: found by any part of its client id, seen with all that is on its way to it and all that went wrong, ended, cleared
  * or banned.
  */
-import type { ClientError, InflightMessage, SessionSummary, SessionView, Traffic } from "@effectmq/schemas/admin/Sessions"
+import { disconnectText } from "@effectmq/schemas/admin/disconnectText"
+import type { ClientError, Disconnect, InflightMessage, SessionSummary, SessionView, Traffic } from "@effectmq/schemas/admin/Sessions"
 import { useState } from "preact/hooks"
 import { call, isDotSegment } from "../api.js"
 import { useLive } from "../live.js"
@@ -10,9 +11,12 @@ import { Act } from "../ask.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { Figures } from "../details.js"
 import { RecentChart } from "../node/RecentChart.js"
-import { bytes, count, date, number, rate, short } from "../text.js"
+import { bytes, count, date, number, rate, short, visible } from "../text.js"
 import { Ago, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import { BanNotice, TimedBan } from "./ClientBan.js"
+import { PublishForm } from "./PublishForm.js"
 import { SubscriptionTable } from "./Subscriptions.js"
+import { WaitingMessages } from "./WaitingMessages.js"
 
 interface Erring {
   readonly clientId: string
@@ -61,6 +65,14 @@ const ClientTraffic = ({ rates, totals }: { readonly totals: Traffic; readonly r
   </div>
 )
 
+const LastDisconnect = ({ of }: { readonly of: Disconnect | undefined }) =>
+  of === undefined ? null : (
+    <p>
+      Last left <Ago ms={of.atMs} /> ({date(of.atMs)}){of.address === "" ? "" : ` from ${of.address}`}:{" "}
+      <bdi>{visible(disconnectText(of))}</bdi>.
+    </p>
+  )
+
 const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: () => void }) => {
   const { clientId, queued, inflight, subscriptions } = now
   const waiting = queued + (now.connected ? 0 : inflight)
@@ -108,6 +120,9 @@ const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: 
           }}
         />
       </div>
+      <TimedBan clientId={clientId} />
+      <PublishForm topic={now.subscriptionList.find(({ filter }) => !/^\$|[+#]/.test(filter))?.filter} />
+      {now.connected ? null : <WaitingMessages clientId={clientId} waitingCount={waiting} />}
       <h2>Subscriptions</h2>
       <SubscriptionTable of={now.subscriptionList} />
       <h2>Recent errors</h2>
@@ -139,14 +154,18 @@ const Client = ({ clientId }: { readonly clientId: string }) => {
     { contains: clientId }
   )
   const errors = erring.data?.clients.find((each) => each.clientId === clientId)?.errors
+  const left = useLive<{ readonly disconnects: ReadonlyArray<Disconnect> }>(["disconnects"], { clientId }).data?.disconnects[0]
+  const address = session.data?.address ?? left?.address ?? errors?.[0]?.address
   return (
     <>
       <ItemHead place="clients" all="All clients" name={clientId} />
-      {errors === undefined || isDotSegment(clientId) ? (
-        <Problem of={session} />
+      <BanNotice clientId={clientId} user={session.data?.user ?? undefined} address={address} />
+      {session.isMissing && (errors ?? left) !== undefined && !isDotSegment(clientId) ? (
+        <p class="quiet">No MQTT session: the client was refused, its session has ended, or it uses another protocol.</p>
       ) : (
-        <p class="quiet">No MQTT session: the client was refused, its session has expired, or it uses another protocol.</p>
+        <Problem of={session} />
       )}
+      <LastDisconnect of={left} />
       {session.data === undefined ? <Errors errors={errors ?? []} /> : <Session now={session.data} reload={session.reload} />}
     </>
   )

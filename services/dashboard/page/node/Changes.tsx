@@ -2,11 +2,12 @@
  * What changed: what people did, alarms that came and went, and starts of the node. A few rows on the first page, all of it on its own.
  */
 import type { AlarmList } from "@effectmq/schemas/admin/Alarms"
-import type { ChangeSummary } from "@effectmq/schemas/admin/Changes"
+import { type ChangedValue, type ChangeSummary, changedValueText } from "@effectmq/schemas/admin/Changes"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { SaveCsv } from "../SaveCsv.js"
+import { Headers } from "../details.js"
 import { useLive } from "../live.js"
-import { date, visible } from "../text.js"
+import { date, number, visible } from "../text.js"
 import { Ago, Problem, Table } from "../ui.js"
 import { changeWords } from "./changeWords.js"
 import { Panel } from "./Panel.js"
@@ -15,6 +16,8 @@ interface Happening {
   readonly atMs: number
   readonly what: string
   readonly by: string
+  readonly tenant?: string
+  readonly values?: ReadonlyArray<ChangedValue> | undefined
 }
 
 const happeningsOf = (
@@ -22,7 +25,7 @@ const happeningsOf = (
   alarms: typeof AlarmList.Type | undefined,
   status: Status | undefined
 ): ReadonlyArray<Happening> => {
-  const all: Array<Happening> = changes.map((change) => ({ atMs: change.atMs, what: changeWords(change), by: change.by }))
+  const all: Array<Happening> = changes.map((change) => ({ ...change, what: changeWords(change) }))
   for (const { clearedAtMs, message, raisedAtMs } of [...(alarms?.active ?? []), ...(alarms?.history ?? [])]) {
     all.push({ atMs: raisedAtMs, what: `alarm: ${visible(message)}`, by: "the broker" })
     if (clearedAtMs !== null) all.push({ atMs: clearedAtMs, what: `alarm cleared: ${visible(message)}`, by: "the broker" })
@@ -39,7 +42,13 @@ const useHappenings = (limit: number) => {
   return { happenings, error: changes.error }
 }
 
-const idOf = ({ atMs, what }: Happening) => `${atMs} ${what}`
+const valuesText = ({ values = [] }: Happening): string => values.map(changedValueText).join("; ")
+
+const idOf = (each: Happening) => `${each.atMs} ${each.tenant} ${each.what} ${valuesText(each)}`
+
+const Values = ({ of = [] }: { readonly of: Happening["values"] }) => (
+  <Headers of={of.map(({ after = "none", before = "none", field }) => ({ name: field, value: `${before} → ${after}` }))} />
+)
 
 const shownMax = 6
 
@@ -49,21 +58,23 @@ export const Changed = () => (
     rows={useHappenings(shownMax)
       .happenings?.slice(0, shownMax)
       .map((each) => ({ id: idOf(each), what: each.what, detail: each.by, value: <Ago ms={each.atMs} /> }))}
-    none="No changes since the node started."
+    none="No changes."
     more={<a href="#/changes">All changes</a>}
   />
 )
 
+const listedMax = 1000
+
 export const Changes = () => {
-  const { error, happenings } = useHappenings(500)
+  const { error, happenings } = useHappenings(listedMax)
   return (
     <>
-      <p class="quiet">Changes since the nodes started. The audit log keeps older ones.</p>
+      <p class="quiet">The latest {number(listedMax)} changes of the nodes that are running. To keep older ones, set audit.enabled. Alarms are listed since the nodes started.</p>
       <div class="row">
         <SaveCsv
           name="changes.csv"
-          heads={["when", "what", "by"]}
-          rows={happenings?.map(({ atMs, by, what }) => [new Date(atMs).toISOString(), what, by])}
+          heads={["when", "what", "by", "tenant", "values"]}
+          rows={happenings?.map((each) => [new Date(each.atMs).toISOString(), each.what, each.by, each.tenant ?? "", valuesText(each)])}
         />
       </div>
       <Problem of={error} />
@@ -71,10 +82,12 @@ export const Changes = () => {
         label="Changes"
         items={happenings}
         id={idOf}
-        none="No changes since the node started."
+        none="No changes."
         columns={[
           { head: "Time", cell: (each) => date(each.atMs) },
           { head: "Change", cell: (each) => <bdi>{each.what}</bdi> },
+          { head: "Old and new values", cell: (each) => <Values of={each.values} /> },
+          { head: "Tenant", cell: (each) => visible(each.tenant ?? "") },
           { head: "By", cell: (each) => visible(each.by) }
         ]}
       />
