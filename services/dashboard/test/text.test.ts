@@ -61,6 +61,8 @@ describe("changes", () => {
     expect(words("amqp-queue-purge", "mail\n", { count: 3 })).toBe("queue mail\\u000a purged, 3 times")
     expect(words("config-set", "log.level", { detail: '"warn"' })).toBe('setting log.level changed to "warn"')
     expect(words("acl-put", "mxw", { detail: "deny publish a/#" })).toBe("ACL rule deny publish a/# saved")
+    expect(words("user-put-password", "alice")).toBe("set the password of alice")
+    expect(words("connector-put", "hook", { detail: "webhook" })).toBe("connector hook saved (webhook)")
     expect(words("cluster-leader", "2")).toBe("transferred leadership: 2")
     expect(words("something-new", "x")).toBe("something x new")
   })

@@ -66,6 +66,19 @@ const delayed: Given = async (setting) => {
   return (await setting.scene.admin("GET", "/delayed?limit=1000")).messages.find(({ topic }: Fields) => topic === setting.name).id
 }
 
+/** A message for an offline client, whose id is the name too. */
+const waiting: Given = async (setting) => {
+  const { name, scene } = setting
+  const client = await mqttOf(setting, "witness", { clientId: name, properties: { sessionExpiryInterval: 600 } })
+  await client.subscribeAsync(name, { qos: 1 })
+  await client.endAsync()
+  await until(async () => !(await scene.admin("GET", `/sessions/${name}`)).connected, "the client has left")
+  await publish(setting, name)
+  const messages = async () => (await scene.admin("GET", `/sessions/${name}/messages`)).messages
+  await until(async () => (await messages()).length > 0, "the message waits")
+  return (await messages())[0].id
+}
+
 const bindingOf = (name: string) => ({ source: name, destination: name, destinationKind: "queue", routingKey: "" })
 const binding: Given = ({ name, scene }) => scene.admin("POST", "/amqp/bindings", bindingOf(name))
 const schemaBinding: Given = ({ name, scene }) =>
@@ -89,6 +102,9 @@ const adminRows: ReadonlyArray<Row> = [
   ["DELETE /retained/:topic", [retained]],
   ["GET /delayed/:id", [delayed]],
   ["DELETE /delayed/:id", [delayed]],
+  ["GET /sessions/:clientId/messages/:id", [waiting]],
+  ["DELETE /sessions/:clientId/messages/:id", [waiting]],
+  ["POST /publish", [], (name) => ({ topic: name, qos: 1 })],
   ["POST /amqp/publish", [exchange], (name) => ({ exchange: name, routingKey: "", properties: {}, payload: "" })],
   ["GET /amqp/queues/:name/messages", [queue]],
   ["POST /amqp/queues/:name/get", [queue], () => ({ count: 1, settle: "release" })],

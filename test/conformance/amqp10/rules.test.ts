@@ -16,6 +16,16 @@ const frame = (body: Buffer) => Buffer.concat([hex((body.length + 8).toString(16
 const nested = (depth: number): unknown => (depth === 0 ? "x" : [nested(depth - 1)])
 
 const ownRules: Record<string, Rule> = {
+  "a client cannot forge the MQTT publisher": async ({ channel, name, wire }) => {
+    await wire.publish(await wire.sender(await wire.queue(name)), {
+      message_annotations: { "x-opt-mqtt-client-id": "another", "x-note": "n" },
+      application_properties: { "x-opt-mqtt-received-ms": 1 },
+      body: data("hello")
+    })
+    const { content, properties } = await got(await channel(), name)
+    expect([String(content), properties.headers]).toEqual(["hello", { "x-note": "n" }])
+  },
+
   "an aborted transfer leaves nothing": async ({ name, wire }) => {
     const address = await wire.queue(name)
     const sender = await wire.sender(address)

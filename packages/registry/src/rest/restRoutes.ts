@@ -192,7 +192,7 @@ const configure = (request: RestRequest, changes: SubjectConfig, answer: unknown
   const subject = parts.at(0)
   if ("mode" in changes) request.managed(subject)
   else request.changeable(catalog, subject)
-  const before = catalog.config(subject)
+  const before = catalog.ownConfig(subject)
   return SchemaRegistry.configure(tenant, subject, changes, request.flag("force")).pipe(
     Effect.tap((after) => audited(tenant, "schema-configure", subject ?? "the defaults", JSON.stringify(after), { before, after })),
     Effect.as(answer)

@@ -41,7 +41,7 @@ const Opened = ({ path }: { readonly path: ReadonlyArray<string> }) => {
 }
 
 /** Opens when it is asked for: payloads may be large. */
-const Message = ({ path, size }: { readonly path: ReadonlyArray<string>; readonly size: number }) => {
+export const Message = ({ path, size }: { readonly path: ReadonlyArray<string>; readonly size: number }) => {
   const [isOpen, setOpen] = useState(false)
   return isOpen ? (
     <Opened path={path} />
