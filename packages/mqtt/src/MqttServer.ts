@@ -171,6 +171,7 @@ const make = (given: MqttServerOptions) =>
       pipeline: yield* makePipeline,
       accessEvents: messaging.accessEvents,
       packets: yield* PacketTraces,
+      disconnects,
       rules: new TopicRules(options),
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),

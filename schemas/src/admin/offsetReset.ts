@@ -25,6 +25,13 @@ export const offsetAfterReset = ({ shift = 0, to }: Pick<ResetGroupBody, "shift"
 /** The number of records that the group skips, or a negative number of records that it reads again. */
 export const skippedBy = (change: OffsetChange): number => change.newOffset - Math.min(nextOffsetOf(change), change.endOffset)
 
+/** The group's offsets before and after a reset, by topic and partition, for the record of the change. */
+export const resetStates = (changes: ReadonlyArray<OffsetChange>) => {
+  const offsets = (field: "offset" | "newOffset") =>
+    Object.fromEntries(changes.map((change) => [`${change.topic}/${change.partition}`, change[field]]))
+  return { before: offsets("offset"), after: offsets("newOffset") }
+}
+
 /** The field `confirmed` of the reset that follows this preview. */
 export const confirmationOf = (preview: ReadonlyArray<OffsetChange>): ReadonlyArray<ConfirmedOffset> =>
   preview.map(({ newOffset, offset, partition, topic }) => ({ topic, partition, offset, newOffset }))

@@ -44,6 +44,8 @@ export const tenantRoutes = expand(`
   POST /users/import /users/:name/compare /devices /acl/rules /acl/rules/:id/move /acl/import /acl/try /acl/try/rule /routing/try /rules/try
   PUT|DELETE /roles/:name/grants/:kind/:grantee /acl/rules/:id /bans/:kind/:value /sealed/:target/:name
   PUT /acl/default
+  GET /bans/match /disconnects /sessions/:clientId/messages
+  DELETE /devices/:name/previous-secret
   GET|POST /access-keys /api-keys
   GET|DELETE /api-keys/:name
   GET /authorities
@@ -71,7 +73,8 @@ export const tenantRoutes = expand(`
 /** They concern one tenant too, and also need rights to its messages. `waysIn.ts` has a way in for each of them. */
 export const messageRoutes = expand(`
   GET /rules /rules/:name /schema-checks /topics/:name/export /topics/:name/records /amqp/queues/:name/messages
-  GET|DELETE /retained/:topic /delayed/:id
+  GET|DELETE /retained/:topic /delayed/:id /sessions/:clientId/messages/:id
+  POST /publish
   GET|POST /records/:name
   PUT|PATCH|DELETE /topics/:name
   POST /partitions/:name/trim

@@ -8,7 +8,7 @@ import type { GroupProgress } from "../groups/lag/LagReader.js"
 import type { Group } from "../groups/Group.js"
 import { overviewOf } from "../groups/GroupOverview.js"
 import type { GroupSummary, GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { resetProblem } from "@effectmq/schemas/admin/offsetReset"
+import { resetProblem, resetStates } from "@effectmq/schemas/admin/offsetReset"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import {
@@ -128,8 +128,8 @@ const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (r
   const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
   if (wished.shift !== undefined) yield* changesOf(operations, groupId, wished)
-  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions, wished.confirmed), refused)
-  yield* audited(tenantId, "group-reset", groupId)
+  const changes = yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions, wished.confirmed), refused)
+  yield* audited(tenantId, "group-reset", groupId, undefined, resetStates(changes))
   return yield* view(tenantId, operations, groupId)
 })
 

@@ -151,9 +151,9 @@ export class GroupOperations {
     target: ResetTarget,
     partitions?: ReadonlyArray<number>,
     confirmed?: ReadonlyArray<ConfirmedOffset>
-  ): Effect.Effect<void, GroupRefused> {
+  ): Effect.Effect<ReadonlyArray<OffsetChange>, GroupRefused> {
     return Effect.gen({ self: this }, function* () {
-      const { commits } = yield* this.planReset(groupId, topicName, target, partitions, confirmed)
+      const { changes, commits } = yield* this.planReset(groupId, topicName, target, partitions, confirmed)
       yield* awaitCallback<void, GroupRefused>((resume) => {
         const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
@@ -167,6 +167,7 @@ export class GroupOperations {
           resume(Effect.fail(new GroupRefused({ reason: "unavailable", message: "the group has no room for these offsets" })))
         else if (problem !== undefined) resume(Effect.fail(inUse(groupId)))
       })
+      return changes
     })
   }
 

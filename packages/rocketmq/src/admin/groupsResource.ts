@@ -18,7 +18,7 @@ import { topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { asConfirmed, resetProblem } from "@effectmq/schemas/admin/offsetReset"
+import { asConfirmed, resetStates, resetProblem } from "@effectmq/schemas/admin/offsetReset"
 import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import { defaultGroupSettings, rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
@@ -94,7 +94,7 @@ export const groupsResource = (broker: Broker) => {
     if (typeof changes === "string") return yield* new AdminError({ status: 412, error: "PreviewOutdated", message: changes })
     const cursors = plan.cursors.map((cursor, at) => ({ ...cursor, offset: changes[at].newOffset }))
     yield* Effect.mapError(broker.consumers.Reset({ tenant: tenantId, group, cursors }), ofConsumers)
-    yield* audited(tenantId, "rocketmq-group-reset", group)
+    yield* audited(tenantId, "rocketmq-group-reset", group, undefined, resetStates(changes))
     return ok(yield* view(tenantId, group))
   })
 

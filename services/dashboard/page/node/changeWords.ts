@@ -41,6 +41,11 @@ const nouns: Readonly<Record<string, string>> = {
   retained: "retained message of",
   group: "consumer group",
   "rocketmq-group": "RocketMQ group",
+  "amqp-limits": "limits of",
+  "amqp-user-limits": "limits of",
+  "amqp-labels": "labels of",
+  "amqp-permission": "permissions of",
+  sealed: "sealed destination",
   "access-key": "access key",
   "api-key": "API key",
   "cluster-node": "node",
@@ -55,8 +60,24 @@ const sentences: Readonly<Record<string, string>> = {
   backup: "downloaded a backup of",
   "cluster-compatibility": "raised the compatibility level to",
   "cluster-leader": "transferred leadership:",
-  "topic-produce": "produced a record to",
-  "amqp-publish": "published to exchange",
+  "user-put-password": "set the password of",
+  "user-compare": "tried a wrong password of",
+  "user-import": "imported users:",
+  "acl-import": "imported ACL rules:",
+  "device-secret-revoke": "revoked the previous secret of",
+  "session-message-cancel": "cancelled a waiting message of",
+  "connector-resend": "resent the dead letters of",
+  "client-trace": "traced the client",
+  "cluster-drain": "began to drain node",
+  "cluster-drain-cancel": "cancelled the drain of node",
+  "cluster-balance": "balanced the cluster:",
+  "cluster-replicate": "set the number of replicas to",
+  "encryption-rotate": "rotated the encryption keys to",
+  "config-reload": "reloaded the configuration of",
+  "records-delete": "deleted records of",
+  "amqp-queue-get": "fetched messages from the queue",
+  "amqp-users-export": "exported users with their password hashes:",
+  "amqp-shovel-restart": "restarted the shovel",
   "amqp-queue-send-back": "sent back dead letters from",
   "connector-resend": "sent again the dead letters of the connector",
   "cluster-export": "exported the",
@@ -75,10 +96,10 @@ export const changeWords = ({ change, count, detail, target }: Omit<ChangeSummar
   const known = sentences[change]
   // A rule has no name that says something.
   const named = change === "acl-put" && detail !== undefined ? short(detail) : short(target)
-  const now = detail === undefined || change === "acl-put" ? "" : ` to ${short(detail)}`
+  const now = detail === undefined || change === "acl-put" ? "" : change === "config-set" ? ` to ${short(detail)}` : ` (${short(detail)})`
   const words =
     known !== undefined
-      ? `${known} ${named}`
+      ? `${known} ${named}${now}`
       : `${nouns[noun] ?? noun.replace(/^amqp-/, "").replace(/-/g, " ")} ${named} ${verbs[verb] ?? verb}${now}`
   return count === 1 ? words : `${words}, ${count} times`
 }

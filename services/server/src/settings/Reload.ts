@@ -4,11 +4,14 @@
  * What can change while it runs holds at once. What only a start reads stays as it was, and the log names it. A configuration that a start
  * would refuse changes nothing.
  */
+import { configEntries } from "@effectmq/schemas/admin/ConfigEntries"
 import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { type KeyName, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
 import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
+import { changedValues } from "@effectmq/security/audit/core/changedValues"
+import { RecentChanges } from "@effectmq/security/RecentChanges"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
@@ -48,17 +51,25 @@ export const changesOf = (now: Resolved, read: Resolved): Changes => {
   return { resolved: { settings, sources } as Resolved, changed, needRestart }
 }
 
+/** By key, with secrets masked. */
+const shownValues = (resolved: Resolved) => Object.fromEntries(configEntries(resolved).map(({ key, value }) => [key, value]))
+
 const reloadConfiguration = (serverSettings: ServerSettingsService, readAgain: ReadAgain) =>
   Effect.gen(function* () {
     const read = yield* Effect.result(readAgain)
     const stays = (why: string) =>
       Effect.logError("the configuration was not reloaded").pipe(Effect.annotateLogs({ problem: why }))
     if (Result.isFailure(read)) return yield* stays(read.failure.message)
-    const { changed, needRestart, resolved } = changesOf(configuredNow(serverSettings), read.success)
+    const before = configuredNow(serverSettings)
+    const { changed, needRestart, resolved } = changesOf(before, read.success)
     const problems = clashes(resolved)
     if (problems.length > 0) return yield* stays(`it needs a restart: ${problems.map(problemToString).join("; ")}`)
     serverSettings.configured?.set(resolved)
-    // Only names: values may be secret.
+    if (changed.length > 0) {
+      const values = changedValues({ before: shownValues(before), after: shownValues(resolved) })
+      const target = `node ${resolved.settings["node.id"]}`
+      ;(yield* RecentChanges).note({ tenant: "", by: "SIGHUP", change: "config-reload", target, detail: changed.join(", "), values })
+    }
     const entry = { kind: "admin-change", tenant: "", by: "SIGHUP", action: "config-reload" } as const
     ;(yield* AuditTrail)?.record("changes", { ...entry, detail: changed.join(", ") || undefined })
     yield* Effect.logInfo("configuration read again").pipe(Effect.annotateLogs({ changed: changed.join(", ") || "nothing" }))
@@ -77,7 +88,7 @@ export const reload = (
   state: NodeStateService,
   serverSettings: ServerSettingsService,
   readAgain: ReadAgain
-): Effect.Effect<void> => Effect.andThen(reloadConfiguration(serverSettings, readAgain), reloadCertificates(state))
+): Effect.Effect<void, never, RecentChanges> => Effect.andThen(reloadConfiguration(serverSettings, readAgain), reloadCertificates(state))
 
 /** Whether the terminal that this process was started in is still open. */
 const hasTerminal = Effect.flatMap(FileSystem.FileSystem, (files) =>

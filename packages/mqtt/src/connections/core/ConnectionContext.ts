@@ -13,6 +13,7 @@ import type { LineBudget } from "@effectmq/network/budgets/core/LineBudget"
 import type { PacketLimits } from "../../codec/PacketLimits.js"
 import type { MovedConnection } from "../MovedConnection.js"
 import type { SessionRegistry } from "../../sessions/SessionRegistry.js"
+import type { RecentDisconnects } from "../../sessions/RecentDisconnects.js"
 import type { MqttOptions } from "../../MqttOptions.js"
 import type { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
 import type { TopicRules } from "./TopicRules.js"
@@ -148,6 +149,7 @@ export interface ConnectionContext {
   follow?: ((connection: Connection, login: RelayedLogin, placed?: () => void) => ConnectionHandler) | undefined
   readonly pipeline?: Pipeline | undefined
   readonly accessEvents?: AccessEvents | undefined
+  readonly disconnects?: RecentDisconnects | undefined
   readonly packets?: PacketWatches | undefined
   /** As they are now; a connection keeps those it was told of. */
   options: MqttOptions
