@@ -13,7 +13,10 @@ import { startInProcess } from "./broker.js"
 import type { Fields } from "./RawKafkaClient.js"
 
 const ask = async ({ adminPort }: { readonly adminPort: number }, method: string, path: string, body?: object) => {
-  const answer = await fetch(`http://127.0.0.1:${adminPort}/api/v1${path}`, { method, ...(body && { body: JSON.stringify(body) }) })
+  const answer = await fetch(`http://127.0.0.1:${adminPort}/api/v1${path}`, {
+    method,
+    ...(body && { body: JSON.stringify(body) })
+  })
   const text = await answer.text()
   return { status: answer.status, text, body: (text === "" ? {} : JSON.parse(text)) as Fields }
 }
@@ -65,7 +68,10 @@ describe("in a cluster", { timeout: 120_000 }, () => {
       expect((await ask(node, "GET", `${path}/${id}`)).body).toMatchObject(shown)
       expect((await ask(node, "DELETE", `${path}/${id}`)).status).toBe(204)
       expect((await ask(node, "DELETE", `${path}/${id}`)).body.message).toBe(`no message ${id} waits for a/b`)
-      expect((await ask(node, "GET", "/sessions/a%2Fb")).body).toMatchObject({ queued: 2 - at, lastDisconnect: { reason: "normal" } })
+      expect((await ask(node, "GET", "/sessions/a%2Fb")).body).toMatchObject({
+        queued: 2 - at,
+        lastDisconnect: { reason: "normal" }
+      })
     }
     const { text } = await ask(nodes[2], "GET", "/changes")
     expect(text.match(/session-message-cancel/g)).toHaveLength(3)
@@ -85,7 +91,13 @@ describe("in a cluster", { timeout: 120_000 }, () => {
   })
 
   it("a publish over HTTP keeps its QoS and its retain flag, and bad ones are refused", async () => {
-    await ask(nodes[0], "POST", "/publish", { topic: "state/1", payloadBase64: "AP8=", qos: 1, retain: true, headers: { a: "b" } })
+    await ask(nodes[0], "POST", "/publish", {
+      topic: "state/1",
+      payloadBase64: "AP8=",
+      qos: 1,
+      retain: true,
+      headers: { a: "b" }
+    })
     const { client, packets } = await mqttAt(nodes[2], {})
     await client.subscribeAsync("state/#", { qos: 2 })
     await ask(nodes[1], "POST", "/publish", { topic: "state/2", payload: "live" })
@@ -117,7 +129,12 @@ describe("in a cluster", { timeout: 120_000 }, () => {
       expect(headers[at]).toEqual({ "x-opt-mqtt-client-id": `sensor-${at}`, "x-opt-mqtt-received-ms": receivedMs, kept: "yes" })
     }
     channel.publish("amq.topic", "readings", Buffer.alloc(0), { headers: forged })
-    await ask(nodes[0], "POST", "/amqp/publish", { exchange: "", routingKey: "readings", properties: { headers: forged }, payload: "" })
+    await ask(nodes[0], "POST", "/amqp/publish", {
+      exchange: "",
+      routingKey: "readings",
+      properties: { headers: forged },
+      payload: ""
+    })
     await until(() => headers.length === 5, "the forged messages")
     expect(headers.slice(3)).toEqual([{ kept: "yes" }, { kept: "yes" }])
   })
@@ -172,7 +189,10 @@ it("changes keep their old and new values over a crash, and no secret", { timeou
   expect(body).toHaveLength(requests.length - 1)
   const masked = { before: "***", after: "*** (new)" }
   expect([0, 2, 3, 5, 7].map((at) => body[at].values)).toEqual([
-    [{ field: "role", before: '"viewer"', after: '"operator"' }, { field: "password", ...masked }],
+    [
+      { field: "role", before: '"viewer"', after: '"operator"' },
+      { field: "password", ...masked }
+    ],
     [{ field: "value", before: "2", after: "1" }],
     [{ field: "secrets", ...masked }],
     [{ field: "definition.max-length", before: "1", after: "2" }],

@@ -34,7 +34,10 @@ it("a client that was connected at a crash has left with its node", async () => 
   expect(world.tenant.registry.lastDisconnectOf("device")?.reason).toBe("taken-over")
   const again = await world.crash()
   again.connect("device", persistent)
-  expect(again.tenant.registry.lastDisconnectOf("device")).toMatchObject({ reason: "node-failure", address: connection.remoteAddress })
+  expect(again.tenant.registry.lastDisconnectOf("device")).toMatchObject({
+    reason: "node-failure",
+    address: connection.remoteAddress
+  })
 })
 
 it("a keep-alive timeout is logged with the client id", async () => {

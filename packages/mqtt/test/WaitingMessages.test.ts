@@ -58,7 +58,10 @@ describe("the messages that wait for an offline client", () => {
   it("are listed oldest first, in pages, without those of other clients", async () => {
     const world = await withOfflineClients(3)
     const topics = Array.from({ length: 7 }, (_, index) => `d/${index}`)
-    publish(world, topics.flatMap((topic) => [topic, "elsewhere"]))
+    publish(
+      world,
+      topics.flatMap((topic) => [topic, "elsewhere"])
+    )
     const pages: Array<Array<string>> = []
     let after: string | undefined
     do {

@@ -258,7 +258,10 @@ const storePermission = (tenantId: string, given: typeof Details.PutAmqpPermissi
     // No rule would limit a superuser.
     if (there?.superuser !== false) steps.push(accountStep({ ...account, tenant: tenantId, superuser: false }))
     yield* changeAccounts(steps, [sameAccounts(now, name), sameUserRules(now, tenantId, name)])
-    yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }), { before: { permission: known.permission, topics: known.topics }, after: { permission, topics } })
+    yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }), {
+      before: { permission: known.permission, topics: known.topics },
+      after: { permission, topics }
+    })
   })
 
 const putPermission = Effect.fnUntraced(function* (request: RouteRequest<"PATCH /amqp-users/:name/permissions">) {

@@ -128,7 +128,10 @@ const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (r
   const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
   if (wished.shift !== undefined) yield* changesOf(operations, groupId, wished)
-  const changes = yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions, wished.confirmed), refused)
+  const changes = yield* Effect.mapError(
+    operations.reset(groupId, wished.topic, target, wished.only?.partitions, wished.confirmed),
+    refused
+  )
   yield* audited(tenantId, "group-reset", groupId, undefined, resetStates(changes))
   return yield* view(tenantId, operations, groupId)
 })

@@ -194,7 +194,9 @@ const configure = (request: RestRequest, changes: SubjectConfig, answer: unknown
   else request.changeable(catalog, subject)
   const before = catalog.ownConfig(subject)
   return SchemaRegistry.configure(tenant, subject, changes, request.flag("force")).pipe(
-    Effect.tap((after) => audited(tenant, "schema-configure", subject ?? "the defaults", JSON.stringify(after), { before, after })),
+    Effect.tap((after) =>
+      audited(tenant, "schema-configure", subject ?? "the defaults", JSON.stringify(after), { before, after })
+    ),
     Effect.as(answer)
   )
 }

@@ -52,7 +52,12 @@ export const Users = () => {
           { head: "Superuser", cell: (each) => (each.superuser ? "yes" : "no") },
           { head: "Role", cell: (each) => each.role ?? "no role" },
           ...(users.data?.some(({ isDevice }) => isDevice) === true
-            ? [{ head: "Device secret", cell: (each: UserSummary) => each.isDevice && <DeviceSecret device={each} reload={users.reload} /> }]
+            ? [
+                {
+                  head: "Device secret",
+                  cell: (each: UserSummary) => each.isDevice && <DeviceSecret device={each} reload={users.reload} />
+                }
+              ]
             : []),
           { head: "Changed", cell: (each) => date(each.updatedAtMs) },
           actionsColumn((each) =>

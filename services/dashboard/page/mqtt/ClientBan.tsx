@@ -48,7 +48,8 @@ export const TimedBan = ({ clientId }: Pick<Client, "clientId">) => (
         return ask({
           label: "Ban",
           question: `Ban the client id ${short(clientId)} for ${count(minutes, "minute")}? It is disconnected. A persistent session is kept with its messages until it expires.`,
-          act: () => call(["bans", "clientId", clientId], { method: "PUT", body: { reason, untilMs: Date.now() + minutes * minuteMs } })
+          act: () =>
+            call(["bans", "clientId", clientId], { method: "PUT", body: { reason, untilMs: Date.now() + minutes * minuteMs } })
         })
       }}
     >

@@ -3,7 +3,14 @@
  * or banned.
  */
 import { disconnectText } from "@effectmq/schemas/admin/disconnectText"
-import type { ClientError, Disconnect, InflightMessage, SessionSummary, SessionView, Traffic } from "@effectmq/schemas/admin/Sessions"
+import type {
+  ClientError,
+  Disconnect,
+  InflightMessage,
+  SessionSummary,
+  SessionView,
+  Traffic
+} from "@effectmq/schemas/admin/Sessions"
 import { useState } from "preact/hooks"
 import { call, isDotSegment } from "../api.js"
 import { useLive } from "../live.js"

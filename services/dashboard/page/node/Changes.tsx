@@ -69,12 +69,21 @@ export const Changes = () => {
   const { error, happenings } = useHappenings(listedMax)
   return (
     <>
-      <p class="quiet">The latest {number(listedMax)} changes of the nodes that are running. To keep older ones, set audit.enabled. Alarms are listed since the nodes started.</p>
+      <p class="quiet">
+        The latest {number(listedMax)} changes of the nodes that are running. To keep older ones, set audit.enabled. Alarms are
+        listed since the nodes started.
+      </p>
       <div class="row">
         <SaveCsv
           name="changes.csv"
           heads={["when", "what", "by", "tenant", "values"]}
-          rows={happenings?.map((each) => [new Date(each.atMs).toISOString(), each.what, each.by, each.tenant ?? "", valuesText(each)])}
+          rows={happenings?.map((each) => [
+            new Date(each.atMs).toISOString(),
+            each.what,
+            each.by,
+            each.tenant ?? "",
+            valuesText(each)
+          ])}
         />
       </div>
       <Problem of={error} />

@@ -66,7 +66,6 @@ const sentences: Readonly<Record<string, string>> = {
   "acl-import": "imported ACL rules:",
   "device-secret-revoke": "revoked the previous secret of",
   "session-message-cancel": "cancelled a waiting message of",
-  "connector-resend": "resent the dead letters of",
   "client-trace": "traced the client",
   "cluster-drain": "began to drain node",
   "cluster-drain-cancel": "cancelled the drain of node",
@@ -96,7 +95,8 @@ export const changeWords = ({ change, count, detail, target }: Omit<ChangeSummar
   const known = sentences[change]
   // A rule has no name that says something.
   const named = change === "acl-put" && detail !== undefined ? short(detail) : short(target)
-  const now = detail === undefined || change === "acl-put" ? "" : change === "config-set" ? ` to ${short(detail)}` : ` (${short(detail)})`
+  const now =
+    detail === undefined || change === "acl-put" ? "" : change === "config-set" ? ` to ${short(detail)}` : ` (${short(detail)})`
   const words =
     known !== undefined
       ? `${known} ${named}${now}`

@@ -68,7 +68,14 @@ const reloadConfiguration = (serverSettings: ServerSettingsService, readAgain: R
     if (changed.length > 0) {
       const values = changedValues({ before: shownValues(before), after: shownValues(resolved) })
       const target = `node ${resolved.settings["node.id"]}`
-      ;(yield* RecentChanges).note({ tenant: "", by: "SIGHUP", change: "config-reload", target, detail: changed.join(", "), values })
+      ;(yield* RecentChanges).note({
+        tenant: "",
+        by: "SIGHUP",
+        change: "config-reload",
+        target,
+        detail: changed.join(", "),
+        values
+      })
     }
     const entry = { kind: "admin-change", tenant: "", by: "SIGHUP", action: "config-reload" } as const
     ;(yield* AuditTrail)?.record("changes", { ...entry, detail: changed.join(", ") || undefined })
@@ -88,7 +95,8 @@ export const reload = (
   state: NodeStateService,
   serverSettings: ServerSettingsService,
   readAgain: ReadAgain
-): Effect.Effect<void, never, RecentChanges> => Effect.andThen(reloadConfiguration(serverSettings, readAgain), reloadCertificates(state))
+): Effect.Effect<void, never, RecentChanges> =>
+  Effect.andThen(reloadConfiguration(serverSettings, readAgain), reloadCertificates(state))
 
 /** Whether the terminal that this process was started in is still open. */
 const hasTerminal = Effect.flatMap(FileSystem.FileSystem, (files) =>
