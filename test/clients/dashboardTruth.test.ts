@@ -74,6 +74,14 @@ const casesOfEverySize = () => {
     await answer("now has 1 message", "Delete anyway")
     await page.waitForURL(/#\/queues$/)
 
+    const sleeper = await mqttAt(broker.port, { clientId: "sleeper", clean: false, properties: { sessionExpiryInterval: 600 } }, "wake")
+    await sleeper.client.endAsync()
+    await open("clients/sleeper")
+    await button("Clear queue").click()
+    await (await mqttAt(broker.port)).send("wake", "up")
+    await answer("about 0 messages", "Clear queue")
+    await answer("now has 1 message", "Clear queue anyway")
+
     await admin.put("topics/growing", { partitions: 3 })
     await open("topics/growing")
     await sees(/^Records\s*0$/)

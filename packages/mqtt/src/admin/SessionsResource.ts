@@ -2,6 +2,8 @@
  * `/sessions`, `/disconnects`, `/subscriptions` and `/slow-subscribers`: MQTT sessions, connected or not, what they subscribe to, what is on
  * its way to them, and what went wrong.
  */
+import { checkConsent, lossBeyond } from "@effectmq/admin/callers/checkConsent"
+import type { CountedLossQuery } from "@effectmq/schemas/admin/Queries"
 import { handle } from "@effectmq/admin/http/handle"
 import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
@@ -171,10 +173,19 @@ const kickSession = handle(mqttRoutes, "POST /sessions/:clientId/kick", function
   return done
 })
 
+/** An unknown session is left to the caller, whose 404 passes the request on to the other nodes. */
+const checkCount = (query: typeof CountedLossQuery.Type, session: SessionFacts | undefined) => {
+  if (session === undefined) return Effect.void
+  const count = session.outbound.queuedCount + session.outbound.inflightCount
+  return checkConsent(query, Effect.succeed(lossBeyond(query.confirmed, count, `The session of ${session.clientId}`, "message")))
+}
+
 const clearSession = handle(mqttRoutes, "POST /sessions/:clientId/clear", function* (request) {
-  const tenantId = yield* tenant
+  const query = yield* request.query()
+  const tenantId = yield* knownTenant(query.tenant)
   const sessions = yield* sessionsOf(tenantId)
   const { clientId } = request.params
+  yield* checkCount(query, sessions.get(clientId))
   const messages = sessions.clear(clientId)
   if (messages === undefined) return yield* Effect.fail(unknown(clientId))
   yield* audited(tenantId, "session-clear", clientId, `${messages} messages`)
@@ -182,9 +193,11 @@ const clearSession = handle(mqttRoutes, "POST /sessions/:clientId/clear", functi
 })
 
 const deleteSession = handle(mqttRoutes, "DELETE /sessions/:clientId", function* (request) {
-  const tenantId = yield* tenant
+  const query = yield* request.query()
+  const tenantId = yield* knownTenant(query.tenant)
   const sessions = yield* sessionsOf(tenantId)
   const { clientId } = request.params
+  yield* checkCount(query, sessions.get(clientId))
   if (!sessions.delete(clientId)) return yield* Effect.fail(unknown(clientId))
   yield* audited(tenantId, "session-delete", clientId)
   return done

@@ -19,7 +19,7 @@ export const mqttRoutes = {
   "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
   "GET /sessions/:clientId": viewer("One session with its in-flight messages", { query, answer: Sessions.SessionView }),
   "POST /sessions/:clientId/kick": operator("Disconnects the client, keeps the session", { query }),
-  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query, answer: Sessions.SessionCleared }),
+  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query: Queries.CountedLossQuery, answer: Sessions.SessionCleared }),
   "GET /sessions/:clientId/messages": viewer("The messages that wait for the client", {
     query: WaitingQuery,
     answer: Messages.WaitingList
@@ -29,7 +29,7 @@ export const mqttRoutes = {
     answer: Messages.WaitingView
   }),
   "DELETE /sessions/:clientId/messages/:id": operator("Cancels one for this offline client", { query }),
-  "DELETE /sessions/:clientId": operator("Disconnects the client and deletes the session", { query }),
+  "DELETE /sessions/:clientId": operator("Disconnects the client and deletes the session", { query: Queries.CountedLossQuery }),
   "GET /disconnects": viewer("When, from where and why a client last left", {
     query: Schema.Struct({ ...query.fields, clientId: Schema.String }),
     answer: Sessions.DisconnectList
