@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from "vitest"
 import { changeWords } from "../page/node/changeWords.js"
-import { ago, bytes, csvOf, duration, lineOf, milliseconds, payloadText, rate, short, shortList, visible } from "../page/text.js"
+import { ago, bytes, csvOf, duration, lineOf, milliseconds, payloadText, rate, short, shortList, visible, timeMsOf } from "../page/text.js"
 
 describe("names of others", () => {
   it("show control characters and marks that turn the direction of writing", () => {
@@ -98,4 +98,9 @@ describe("a payload", () => {
     expect(payloadText(new Uint8Array(2000).fill(255))).toMatch(/ff\n… 2000 bytes in total$/)
     expect(payloadText(new TextEncoder().encode("€".repeat(5000)))).toMatch(/€\n… 15000 bytes in total$/)
   })
+})
+
+it("reads a time only if its day exists", () => {
+  expect(timeMsOf("2028-02-29 12:00")).toBe(new Date(2028, 1, 29, 12).getTime())
+  expect(["2027-02-31 12:00", "2027-13-01 12:00", "2027-01-01 25:00", "noon"].map(timeMsOf)).toEqual(Array(4).fill(undefined))
 })

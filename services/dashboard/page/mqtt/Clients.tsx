@@ -11,7 +11,7 @@ import type {
   SessionView,
   Traffic
 } from "@effectmq/schemas/admin/Sessions"
-import { useState } from "preact/hooks"
+import { useSwitch } from "../address.js"
 import { call, isDotSegment } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
@@ -82,6 +82,7 @@ const LastDisconnect = ({ of }: { readonly of: Disconnect | undefined }) =>
 
 const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: () => void }) => {
   const { clientId, queued, inflight, subscriptions } = now
+  const confirmed = queued + inflight
   const waiting = queued + (now.connected ? 0 : inflight)
   return (
     <>
@@ -109,19 +110,19 @@ const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: 
         <Act
           label="Clear queue"
           question={`Clear the queue of ${short(clientId)}? This deletes about ${count(waiting, "message")}. The session and its subscriptions are kept.`}
-          act={() => call(["sessions", clientId, "clear"], { method: "POST" })}
+          act={(consent) => call(["sessions", clientId, "clear"], { method: "POST", query: { confirmed, ...consent } })}
           done={reload}
         />
         <Act
           label="Ban"
-          question={`Ban the client id ${short(clientId)}? This deletes its session with ${count(subscriptions, "subscription")} and ${count(queued + inflight, "message")}. It cannot connect until the ban is removed.`}
+          question={`Ban the client id ${short(clientId)}? This deletes its session with all its subscriptions and messages. It cannot connect until the ban is removed.`}
           act={() => call(["bans", "clientId", clientId], { method: "PUT", body: { reason: "banned in the dashboard" } })}
           done={reload}
         />
         <Act
           label="Delete session"
           question={`Delete the session of ${short(clientId)}? This deletes ${count(subscriptions, "subscription")} and ${count(queued + inflight, "message")}.`}
-          act={() => call(["sessions", clientId], { method: "DELETE" })}
+          act={(consent) => call(["sessions", clientId], { method: "DELETE", query: { confirmed, ...consent } })}
           done={() => {
             location.hash = "#/clients"
           }}
@@ -182,8 +183,8 @@ const nameOf = (session: SessionSummary) => session.clientId
 
 const List = () => {
   const search = useSearch()
-  const [isConnected, setConnected] = useState(false)
-  const [isByTraffic, setByTraffic] = useState(false)
+  const [isConnected, setConnected] = useSwitch("connected")
+  const [isByTraffic, setByTraffic] = useSwitch("traffic")
   const sessions = useLive<{ readonly sessions: ReadonlyArray<SessionSummary> }>(["sessions"], {
     ...search.query,
     connected: isConnected ? "true" : undefined,
