@@ -1,6 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
 import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
@@ -38,7 +39,7 @@ it.effect("resumes writes when the coordinator is lost, and does not confirm tha
       else expect(yield* calls.ResumeWrites({ pauseId })).toBe(true)
       expect([pauses, yield* calls.ResumeWrites({ pauseId })]).toEqual([0, false])
     }
-  }).pipe(Effect.scoped, Effect.provide(Layer.provide(layer, engines)))
+  }).pipe(Effect.scoped, Effect.provide(Layer.provide(layer, [engines, MetadataStore.layerMemory()])))
 })
 
 const imageWith = (changes: Partial<ShardGroup> = {}): Image => {
