@@ -28,11 +28,11 @@ describe("recent changes", () => {
         { by: "anna", change: "config-set", target: "log.level", detail: '"warn"', count: 1 }
       ])
       expect(recorded).toHaveLength(3)
-      for (let user = 0; user < 1000; user++) {
+      for (let user = 0; user < 2000; user++) {
         audit.record({ kind: "admin-change", tenant: "default", by: "anna", change: "user-put", target: `user-${user}` })
       }
-      expect(changes.all()).toHaveLength(500)
-      expect(changes.all()[0]).toMatchObject({ target: "user-999" })
+      expect(changes.all()).toHaveLength(1000)
+      expect(changes.all()[0]).toMatchObject({ target: "user-1999" })
     }).pipe(Effect.provide(layer))
   )
 })
