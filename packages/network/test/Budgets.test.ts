@@ -2,7 +2,7 @@ import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { Pace } from "@effectmq/runtime/memory/Pace"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { workUnitsPerTurn } from "../src/budgets/ConnectionBudget.js"
+import { workUnitsPerTurn, yieldUntil } from "../src/budgets/ConnectionBudget.js"
 import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
 import type { Carrier } from "../src/connections/Carrier.js"
 import type { StreamConnection } from "../src/connections/StreamConnection.js"
@@ -113,6 +113,28 @@ describe("the work budget", () => {
     if (handled === ".") connection.close("connect-timeout")
     else release()
     expect(turn()).toBe(handled)
+  })
+
+  it("continues after resolved promises in the same turn, before held input, until the budget is spent", async () => {
+    const { connect, seen, turn } = makeNode()
+    const connection = connect()
+    let resumedCount = 0
+    const wait = () => yieldUntil(connection.budget, Promise.resolve(), () => ++resumedCount < 1500 && wait())
+    wait()
+    connection.onReceived(Buffer.from("a"))
+    await new Promise(setImmediate)
+    expect([resumedCount > 200, resumedCount < 1500, seen()]).toEqual([true, true, ""])
+    turn()
+    await new Promise(setImmediate)
+    expect([resumedCount, seen()]).toEqual([1500, "a"])
+  })
+
+  it("continues only some of very many connections whose waits end together", async () => {
+    const { connect } = makeNode()
+    let resumedCount = 0
+    for (let index = 0; index < 3000; index++) yieldUntil(connect().budget, Promise.resolve(), () => resumedCount++)
+    await new Promise(setImmediate)
+    expect([resumedCount > 0, resumedCount < 3000]).toEqual([true, true])
   })
 
   it("ends a turn by the clock if work was charged too low", () => {

@@ -25,3 +25,27 @@ it("asks about the keys of an AMQP message in turn, until one is refused", async
   }).decide({ ...batchOf("a"), protocol: "amqp", messages })
   expect(asked).toEqual(["a", "b"])
 })
+
+it("decides about one client's messages in order, and fails a message whose function rejects", async () => {
+  const slow = Promise.withResolvers<void>()
+  const results: Record<string, () => Promise<void> | undefined> = {
+    slow: () => slow.promise,
+    quick: () => Promise.resolve(),
+    plain: () => undefined,
+    failing: () => Promise.reject(new Error("its own error"))
+  }
+  const interceptor = waitingInterceptor(({ topic }) => results[topic]())
+  const order: Array<string> = []
+  const decide = async (topic: string) => {
+    const decision = await interceptor.decide({ ...batchOf(topic), protocol: "mqtt", clientId: "c" })
+    order.push(topic)
+    return decision
+  }
+  const decided = Promise.all(["slow", "quick", "plain"].map(decide))
+  await new Promise(setImmediate)
+  slow.resolve()
+  await decided
+  const failure = await decide("failing")
+  expect(order).toEqual(["slow", "quick", "plain", "failing"])
+  expect(() => failure(batchOf("failing"))).toThrow("its own error")
+})

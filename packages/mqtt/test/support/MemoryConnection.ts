@@ -24,6 +24,7 @@ const unlimitedBudget = (node: Budget): ConnectionBudget => {
     charge: () => false,
     yield: (resume) => void setImmediate(resume),
     holdInput: () => () => {},
+    resumeHeld: (resume) => resume(),
     tenant: "",
     memory,
     memoryWithin: (limit) => new MemoryAccount([limit]),

@@ -19,6 +19,11 @@ export interface ConnectionBudget {
   yield(resume: () => void): void
   /** Holds back `onData` and the peer's end as `yield` does, until the returned function is called or the broker closes the connection. */
   holdInput(): () => void
+  /**
+   * Ends `holdInput` with a call of `resume`, which comes before the held input. The call is made at once if the turn has room, and otherwise
+   * as by `yield`. No handler may be running.
+   */
+  resumeHeld(resume: () => void): void
 
   /** Memory is shared between tenants first. Set at login; empty before. */
   tenant: string
@@ -38,11 +43,11 @@ export interface ConnectionBudget {
   afterSent(writtenTo: object, task: () => void): void
 }
 
-/** Like `budget.yield`, but resumes once the promise has resolved. The promise must not reject. */
+/**
+ * Like `budget.yield`, but resumes once the promise has resolved. That may be in the same turn, so requests that hardly wait still share
+ * their writes. The promise must not reject.
+ */
 export const yieldUntil = <A>(budget: ConnectionBudget, promise: Promise<A>, resume: (value: A) => void): void => {
-  const release = budget.holdInput()
-  void promise.then((value) => {
-    budget.yield(() => resume(value))
-    release()
-  })
+  budget.holdInput()
+  void promise.then((value) => budget.resumeHeld(() => resume(value)))
 }

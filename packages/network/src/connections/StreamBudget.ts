@@ -39,6 +39,9 @@ const unitsPerCheck = 1024
 /** The budget in a crowded turn. A quiet connection stays below it, and so never queues behind the busy ones. */
 const crowdedUnitsMax = 4 * unitsPerCheck
 
+/** The cost of a wait for a promise. It is set high, because the function that made the promise is not charged. */
+const waitUnits = 64
+
 /** The most that one read from a socket returns. */
 const readBytesMax = 64 * 1024
 
@@ -116,6 +119,18 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     return () => this.releaseInput()
   }
 
+  resumeHeld(resume: () => void): void {
+    // One event can end the waits of very many connections, each of which is too quiet to report its work.
+    this.turns.record(waitUnits)
+    if (this.holdsInput && this.yields === 1 && !this.charge(waitUnits) && !this.turns.isCrowded) {
+      this.holdsInput = false
+      this.resumeNow(resume)
+    } else {
+      this.yield(resume)
+      this.releaseInput()
+    }
+  }
+
   releaseInput(): void {
     if (this.holdsInput) this.resumeLater(() => {})
     this.holdsInput = false
@@ -127,12 +142,14 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
   }
 
   private resumeLater(resume: () => void): void {
-    this.turns.enqueue(() => {
-      this.yields--
-      this.connection.runHandler(resume)
-      while (this.yields === 0 && this.postponed?.length) this.postponed.shift()?.()
-      if (this.yields === 0) this.connection.resume(hasYielded)
-    })
+    this.turns.enqueue(() => this.resumeNow(resume))
+  }
+
+  private resumeNow(resume: () => void): void {
+    this.yields--
+    this.connection.runHandler(resume)
+    while (this.yields === 0 && this.postponed?.length) this.postponed.shift()?.()
+    if (this.yields === 0) this.connection.resume(hasYielded)
   }
 
   /** Keeps input until the protocol has resumed. */

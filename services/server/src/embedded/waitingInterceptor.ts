@@ -78,7 +78,22 @@ const failureOf =
 
 const isThenable = (value: unknown): boolean => typeof (value as PromiseLike<unknown> | undefined)?.then === "function"
 
-const ask = (intercept: Intercept, batch: MessageBatch, timeoutMs: number): Decision | Promise<Decision> => {
+/** Returns a function that collects items, which are visited at the end of the turn. */
+const atTurnEnd = <Item>(visit: (item: Item) => void): ((item: Item) => void) => {
+  const items: Array<Item> = []
+  const visitAll = () => items.splice(0).forEach(visit)
+  return (item) => void (items.push(item) === 1 && setImmediate(visitAll))
+}
+
+/** A decision that the function has not made yet. */
+interface Wait {
+  isOver: boolean
+  timer: NodeJS.Timeout | undefined
+  fail(error: unknown): void
+}
+
+/** `limit` is given the wait, if there is one, and fails it when it takes too long. */
+const ask = (intercept: Intercept, batch: MessageBatch, limit: (wait: Wait) => void): Decision | Promise<Decision> => {
   const { clientId, messages, protocol, user } = batch
   const asked: Array<CopiedMessage> = []
   let failure: Decision | undefined
@@ -86,7 +101,9 @@ const ask = (intercept: Intercept, batch: MessageBatch, timeoutMs: number): Deci
   const call = (copy: CopiedMessage): Promise<unknown> | undefined => {
     asked.push(copy)
     const result = intercept(copy, { protocol, clientId, user })
-    return isThenable(result) ? Promise.resolve(result).catch(fail) : undefined
+    if (!isThenable(result)) return undefined
+    // Among several calls, a failure must neither end the wait for the others nor be left unhandled.
+    return messages.length === 1 ? Promise.resolve(result) : Promise.resolve(result).catch(fail)
   }
   const callInTurn = (copies: ReadonlyArray<CopiedMessage>): Promise<unknown> | undefined => {
     while (asked.length < copies.length && failure === undefined && asked.at(-1)?.refusal === undefined) {
@@ -95,18 +112,25 @@ const ask = (intercept: Intercept, batch: MessageBatch, timeoutMs: number): Deci
     }
     return undefined
   }
+  const callTogether = (copies: ReadonlyArray<CopiedMessage>): Promise<unknown> | undefined => {
+    const calls = copies.map(call)
+    return calls.some(isThenable) ? Promise.all(calls) : undefined
+  }
   try {
     // An AMQP batch is one message under each of its keys, and a client can name a thousand.
     const shared = protocol === "amqp" ? contentOf(messages[0]) : undefined
     const copies = messages.map((message) => new CopiedMessage(message.topic, shared ?? contentOf(message)))
-    const pending = shared === undefined ? copies.map(call) : [callInTurn(copies)]
-    if (!pending.some(isThenable)) return decisionOf(asked)
+    const pending = copies.length === 1 ? call(copies[0]) : shared === undefined ? callTogether(copies) : callInTurn(copies)
+    if (pending === undefined) return decisionOf(asked)
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(fail(new Error(`intercept did not finish within ${timeoutMs} ms`))), timeoutMs)
-      void Promise.all(pending)
-        .then(() => failure ?? decisionOf(asked), fail)
-        .then(resolve)
-        .finally(() => clearTimeout(timer))
+      const end = (decision: Decision): void => {
+        wait.isOver = true
+        clearTimeout(wait.timer)
+        resolve(decision)
+      }
+      const wait: Wait = { isOver: false, timer: undefined, fail: (error) => end(fail(error)) }
+      pending.then(() => end(failure ?? decisionOf(asked)), wait.fail)
+      limit(wait)
     })
   } catch (error) {
     return fail(error)
@@ -120,23 +144,42 @@ const ask = (intercept: Intercept, batch: MessageBatch, timeoutMs: number): Deci
 const orderKeyOf = ({ cause, clientId, destination, protocol }: MessageSource): string | undefined =>
   protocol === "mqtt" ? `client ${clientId}` : cause === "dead-letter" ? `exchange ${destination}` : undefined
 
+/** The latest decision with a key. */
+interface Ordered {
+  readonly key: string
+  readonly decision: Promise<Decision>
+  isMade: boolean
+}
+
 export const waitingInterceptor = (intercept: Intercept, timeoutMs = 10_000): WaitingInterceptor => {
-  const latestByKey = new Map<string, Promise<Decision>>()
+  const latestByKey = new Map<string, Ordered>()
+  // The key outlasts the callbacks that route the message.
+  const forget = atTurnEnd<Ordered>((made) => latestByKey.get(made.key) === made && latestByKey.delete(made.key))
+  // Many functions finish within their turn, and need no timer.
+  const limit = atTurnEnd<Wait>((wait) => {
+    if (wait.isOver) return
+    wait.timer = setTimeout(() => wait.fail(new Error(`intercept did not finish within ${timeoutMs} ms`)), timeoutMs)
+  })
   return {
     name: "intercept",
     appliesTo: ({ isFromBroker }) => isFromBroker !== true,
     runLengthMax: () => concurrentRecordsMax,
     intercept: failureOf(new Error("the source of this message cannot wait for intercept")),
     decide: (batch) => {
-      const own = ask(intercept, batch, timeoutMs)
+      const own = ask(intercept, batch, limit)
       const key = orderKeyOf(batch)
       if (key === undefined) return own
-      const decision = latestByKey.get(key)?.then(() => own) ?? own
+      const earlier = latestByKey.get(key)
+      // A new promise resolves after one that has resolved already.
+      const couldOvertake = earlier !== undefined && (!earlier.isMade || typeof own === "function")
+      const decision = couldOvertake ? earlier.decision.then(() => own) : own
       if (typeof decision === "function") return decision
-      // The key outlasts the callbacks that route the message.
-      const forget = () => latestByKey.get(key) === decision && latestByKey.delete(key)
-      latestByKey.set(key, decision)
-      void decision.then(() => setImmediate(forget))
+      const ordered = { key, decision, isMade: false }
+      latestByKey.set(key, ordered)
+      void decision.then(() => {
+        ordered.isMade = true
+        forget(ordered)
+      })
       return decision
     }
   }
