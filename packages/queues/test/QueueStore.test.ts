@@ -8,7 +8,7 @@ import type { QueueSettings } from "../src/QueueSettings.js"
 import { noStorage } from "../src/QueueStorage.js"
 import { ShardLane } from "../src/storage/ShardLane.js"
 import { WritePressure } from "../src/scheduling/WritePressure.js"
-import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+import { idOf, messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 const mebibyte = 1024 * 1024
 
@@ -40,10 +40,43 @@ const make = (settings: Partial<QueueSettings> = {}) => {
     shard.commit()
     world.time.endTick()
   }
-  return { world, store, queue, commit, dropped }
+  return { world, store, queue, commit, dropped, shard }
 }
 
 describe("a queue with a shard", () => {
+  /** A consumer holds 200 stored messages, which were published in batches of that size. */
+  const holding = (batchCount: number) => {
+    const made = make({ deadLetterExchange: "dead" })
+    const consumer = new TestConsumer()
+    made.queue.consume(consumer, plainConsume)
+    for (let id = 1; id <= 200; id++) {
+      made.queue.publish(messageOf(id), made.world, id)
+      if (id % batchCount === 0) made.commit()
+    }
+    return { ...made, consumer, ids: [...consumer.ids] }
+  }
+
+  it.each([
+    [200, "in order"],
+    [200, "in reverse"],
+    [1, "in order"]
+  ])("reads rejected messages together (batches of %i, rejected %s)", (batchCount, order) => {
+    const { commit, consumer, ids, queue, shard, world } = holding(batchCount)
+    const rejected = order === "in order" ? ids : ids.toReversed()
+    for (const id of rejected) queue.reject(consumer.take(id))
+    commit()
+    expect([rejected.length, world.letters.map(({ message }) => idOf(message))]).toEqual([200, rejected])
+    expect(shard.reads).toBeLessThan(5)
+  })
+
+  it("reads requeued messages together although they were published one at a time", () => {
+    const { commit, consumer, ids, queue, shard } = holding(1)
+    for (const id of ids) queue.release(consumer.take(id), false)
+    commit()
+    expect([ids.length, consumer.redelivered]).toEqual([200, ids])
+    expect(shard.reads).toBeLessThan(5)
+  })
+
   it("does not deliver what expired there", () => {
     const { commit, queue, world } = make()
     for (let id = 1; id <= 8; id++)

@@ -2,7 +2,7 @@
  * The identity of a message that the broker passes on by itself. Every attempt to pass the message on carries the same id, so that its
  * destination recognises a repeat. See `SourceTable`.
  */
-import { createHash } from "node:crypto"
+import { createHash, hash } from "node:crypto"
 
 /** 16 bytes, one in each character. */
 export type SourceId = string
@@ -17,7 +17,7 @@ export type BatchSourceIds = ReadonlyArray<SourceId | undefined>
  * some of them, so the hash is cryptographic: one client cannot make the message of another look like a repeat.
  */
 export const sourceIdOf = (...parts: ReadonlyArray<string | number>): SourceId =>
-  createHash("sha256").update(JSON.stringify(parts)).digest().toString("latin1", 0, sourceIdBytes)
+  sourceIdAt(hash("sha256", JSON.stringify(parts), "buffer"), 0)
 
 /** This is several times as fast as `toString`, which calls native code. */
 // biome-ignore format: The arguments are a table.

@@ -23,6 +23,11 @@ const readBytesMax = 192 * 1024
 /** Messages that the window has when the next read begins. */
 const windowLow = 1024
 
+/** A read for one entry also serves the others within so many offsets after it. */
+const nearOffsetsMax = 512
+/** An estimate of a stored message's size without its body. */
+const recordBytes = 128
+
 /** What a waiting message costs beside its bytes. */
 const entryBytes = 256
 
@@ -30,6 +35,14 @@ const entryBytes = 256
 const takenOrderShift = 2 ** 29
 
 const orderOf = ({ order }: Entry): number => order
+
+/** The bytes to read for the first entry and those near it. Messages that were published one at a time have a batch each. */
+const bytesToRead = (entries: ReadonlyArray<Entry>): number => {
+  const [{ bodySize, offset: first }] = entries
+  let last = first
+  for (const { offset } of entries) if (offset > last && offset < first + nearOffsetsMax) last = offset
+  return last === first ? 1 : Math.min(readBytesMax, (last - first + 1) * (bodySize + recordBytes))
+}
 
 /** What a lane needs of its queue. */
 export interface LaneOwner {
@@ -397,11 +410,11 @@ export class Lane implements LaneStoreOwner {
     this.storedBytes = 0
   }
 
-  /** Reads the message of an entry that is in the store alone and in no order here. */
-  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void {
-    ;(this.store as LaneStore).read(entry.offset, 1, (found) => {
-      callback(found.find(({ offset }) => offset === entry.offset)?.message)
-    })
+  /** Reads the message of the first entry, if the store still has it, and those of the other entries that are stored near it. */
+  fetch(entries: ReadonlyArray<Entry>, callback: (messagesByOffset: ReadonlyMap<number, QueueMessage>) => void): void {
+    ;(this.store as LaneStore).read(entries[0].offset, bytesToRead(entries), (found) =>
+      callback(new Map(found.map(({ offset, message }) => [offset, message])))
+    )
   }
 
   private enterStored({ message, offset, arrivedAtMs, failures, wasGivenOut }: StoredMessage): void {
@@ -422,12 +435,13 @@ export class Lane implements LaneStoreOwner {
     const store = this.store as LaneStore
     if (this.isLoading || first.offset >= store.committedOffset()) return
     this.isLoading = true
-    store.read(first.offset, 1, (found) => {
+    const length = Math.min(this.returned.length, nearOffsetsMax)
+    const entries = Array.from({ length }, (_, index) => this.returned.at(index) as Entry)
+    this.fetch(entries, (messagesByOffset) => {
       this.isLoading = false
-      const messageByOffset = new Map(found.map(({ offset, message }) => [offset, message]))
-      for (let index = 0; index < this.returned.length && index < found.length; index++) {
+      for (let index = 0; index < this.returned.length && index < messagesByOffset.size; index++) {
         const entry = this.returned.at(index) as Entry
-        entry.message ??= messageByOffset.get(entry.offset)
+        entry.message ??= messagesByOffset.get(entry.offset)
       }
       if (first.message === undefined && this.returned.at(0) === first) {
         this.returned.shift()

@@ -42,9 +42,9 @@ export abstract class Lanes implements LaneOwner {
     queueChanges.count++
   }
 
-  /** Reads the message of an entry that nobody holds and that is not ready. */
-  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void {
-    this.laneWith(entry).fetch(entry, callback)
+  /** See `Lane.fetch`. All entries must be of one lane. */
+  fetch(entries: ReadonlyArray<Entry>, callback: (messagesByOffset: ReadonlyMap<number, QueueMessage>) => void): void {
+    this.laneWith(entries[0]).fetch(entries, callback)
   }
 
   protected waitsForStore(): boolean {

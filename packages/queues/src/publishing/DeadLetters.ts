@@ -37,7 +37,8 @@ export interface DeadLetterOwner {
   readonly formats: MessageFormats
   wake(): void
   settle(entry: Entry): void
-  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void
+  /** Reads the message of the first entry, and perhaps those of the others, which are of the same lane. */
+  fetch(entries: ReadonlyArray<Entry>, callback: (messagesByOffset: ReadonlyMap<number, QueueMessage>) => void): void
 }
 
 interface Letter {
@@ -228,15 +229,27 @@ export class DeadLetters implements Publisher {
     this.host.deadLetter(letter, publisher, tag)
   }
 
-  private fetch(letter: Letter): void {
-    const entry = letter.entry as Entry
+  /** Reads the message of the first waiting letter. The letters behind it take theirs from the same read, if it has them. */
+  private fetch(first: Letter): void {
+    const firstEntry = first.entry as Entry
+    const letters: Array<Letter> = []
+    const entries: Array<Entry> = []
+    for (let index = 0; index < Math.min(this.waiting.length, sentMax); index++) {
+      const letter = this.waiting.at(index) as Letter
+      if (letter.message !== undefined || letter.entry?.lane !== firstEntry.lane) continue
+      letters.push(letter)
+      entries.push(letter.entry)
+    }
     this.isFetching = true
-    this.owner.fetch(entry, (message) => {
+    this.owner.fetch(entries, (messagesByOffset) => {
       this.isFetching = false
-      if (message === undefined) {
-        this.waiting.shift()
-        this.owner.settle(entry)
-      } else letter.message = message
+      for (const [index, letter] of letters.entries()) letter.message = messagesByOffset.get(entries[index].offset)
+      if (first.message === undefined) {
+        // A retry may have put other letters before it.
+        if (this.waiting.peek() === first) this.waiting.shift()
+        else this.waiting.filter((letter) => letter !== first)
+        this.owner.settle(firstEntry)
+      }
       this.owner.wake()
     })
   }
