@@ -203,3 +203,21 @@ it("a record that takes the offset of a lost one is no repeat, even if only its 
   const idOf = (key: string) => idsOf({ offset: 7, timestampMs: 5, key: Buffer.from(key) } as unknown as LogRecord)("output")
   expect(idOf("a")).not.toBe(idOf("b"))
 })
+
+it("messages leave jq in their order, whatever the number of their calls and the size of their results", async () => {
+  const payloads: Array<string> = []
+  const publish = async (_: unknown, { payload }: Content) => void payloads.push(String(payload))
+  const job = { host: hostWith(1e8), tenant: "default", tally: new Tally(), environment: {}, publish } as unknown as Job
+  const sql = `FOREACH payload DO strlen(first(jq('"x" * .', item))) AS n FROM "in"`
+  const actions = [{ to: "mqtt", topic: "out", payload: "${n}" }] as const
+  const rule = new RunningRule(job, new CompiledRule({ sql, actions, run: "r" }))
+  const origin = { letter: {}, chain: [], isAbandoned: () => false } as unknown as Origin
+  const messages = [[1, 2, 3], [4], [], [100_000, 5], [6], [7, 8], [9]]
+  await Promise.all(
+    messages.map((sizes) => {
+      const frame = rule.frameOf(new StoredInput(Buffer.from(JSON.stringify(sizes)), [], {}))
+      return rule.act(frame, rule.evaluate(frame) ?? [], origin)
+    })
+  )
+  expect(payloads).toEqual(messages.flat().map(String))
+})

@@ -1,4 +1,5 @@
-import { expect, it } from "vitest"
+import { Worker } from "node:worker_threads"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import type { Environment } from "../src/core/Frame.js"
 import { compileColumns } from "../src/core/Query.js"
@@ -47,4 +48,48 @@ it("is limited in its calls, and refused outside the SQL", async () => {
   for (const compile of [() => new Template("${jq('.', payload)}"), () => compileColumns({ a: "jq('.', payload)" })]) {
     expect(compile).toThrow(expect.objectContaining({ message: expect.stringContaining("only in the SQL of a rule") }))
   }
+})
+
+const callOf = (program: string, input: string, timeoutMs = 60_000) => runJq("default", { program, input, timeoutMs })
+
+const outputsOf = (result: Awaited<ReturnType<typeof runJq>>) => ("lines" in result ? result.lines.replaceAll("\n", ",") : result)
+
+it("calls that wait together share runs of jq", async () => {
+  const posted = vi.spyOn(Worker.prototype, "postMessage")
+  onTestFinished(() => posted.mockRestore())
+  const numbers = Array.from({ length: 1000 }, (_, index) => index)
+  const results = await Promise.all(numbers.map((number) => callOf(". + 1 # a comment", String(number))))
+  expect(results).toEqual(numbers.map((number) => ({ lines: String(number + 1) })))
+  expect(posted.mock.calls.length).toBeLessThan(250)
+})
+
+it.each([
+  ".",
+  ".a, null, empty",
+  "[., input]",
+  "[inputs]",
+  "input_line_number",
+  "if . == 2 then halt else . end",
+  "def unused: 1;",
+  "1] , [2",
+  "., error",
+  "$__loc__"
+])("the program %s gives each call the result that it has alone", async (program) => {
+  const inputs = ['{"a":1}', "{}", "2", "", "3 4", '{"a":', "5}", '{"a":\n1795292668348461057}', "null", '"x"', "nan", "[]"]
+  const alone = []
+  for (const input of inputs) alone.push(outputsOf(await callOf(program, input)))
+  const together = await Promise.all(inputs.map((input) => callOf(program, input)))
+  expect(together.map(outputsOf)).toEqual(alone)
+})
+
+it("a call that exceeds a limit does not fail the others of its batch", async () => {
+  const program = '"x" * . | length'
+  await callOf(program, "1")
+  const results = await Promise.all(["2", "400000000", "3"].map((input) => callOf(program, input)))
+  expect(results).toEqual([{ lines: "2" }, { error: "the program needs too much memory" }, { lines: "3" }])
+})
+
+it("a call that is abandoned while it waits is not run", async () => {
+  const abandoned = runJq("default", { program: ".", input: "1", timeoutMs: 60_000 }, () => true)
+  await expect(abandoned).rejects.toMatchObject({ message: "the rule has stopped" })
 })

@@ -35,7 +35,7 @@ export interface Environment {
   schemaSteps(): number
 }
 
-/** `lines` has each output of a jq program as JSON, on a line of its own. */
+/** `lines` has the outputs of a jq program as JSON, separated by line breaks or commas. */
 export type JqResult = { readonly lines: string } | { readonly error: string }
 
 export class Frame extends Budget {

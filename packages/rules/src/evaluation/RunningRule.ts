@@ -68,8 +68,8 @@ export class RunningRule {
   private readonly outputs: OutputLine
   /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
   private waitingCount = 0
-  /** Messages pass through jq in their order. */
-  private jqTurn: Promise<unknown> = Promise.resolve()
+  /** Resolves when the latest message that waits for jq has been evaluated. Messages leave jq in their order. */
+  private jqTurn: Promise<unknown> | undefined = undefined
 
   constructor(
     readonly job: Job,
@@ -141,12 +141,21 @@ export class RunningRule {
   private async actAfterJq(frame: Frame, origin: Origin): Promise<void> {
     const { compiled, job } = this
     const bytes = (origin.letter.value?.length ?? 0) + jqOverheadBytes
-    const run = (call: JqCall) =>
-      job.isStopped || origin.isAbandoned() ? Promise.reject(new Outage("the rule has stopped")) : runJq(job.tenant, call)
-    const evaluated = await this.withRoom(bytes, origin, "too many messages wait for jq", () => {
-      const turn = this.jqTurn.then(() => evaluateWithJq(frame, run, (round) => compiled.query.run(round)))
-      this.jqTurn = turn.catch(() => undefined)
-      return turn.catch((error) => (error instanceof Outage ? Promise.reject(error) : messageOf(error)))
+    const run = (call: JqCall) => runJq(job.tenant, call, () => job.isStopped || origin.isAbandoned())
+    const evaluated = await this.withRoom(bytes, origin, "too many messages wait for jq", async () => {
+      const place = this.jqTurn && { turn: this.jqTurn, heldLengthMax: bytes }
+      const done = Promise.withResolvers<void>()
+      this.jqTurn = done.promise
+      try {
+        return await evaluateWithJq(frame, run, (round) => compiled.query.run(round), place)
+      } catch (error) {
+        await place?.turn
+        if (error instanceof Outage) throw error
+        return messageOf(error)
+      } finally {
+        if (this.jqTurn === done.promise) this.jqTurn = undefined
+        done.resolve()
+      }
     })
     if (evaluated.length === 0) job.tally.filtered++
     else await this.act(frame, evaluated, origin)

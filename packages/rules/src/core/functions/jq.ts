@@ -43,24 +43,44 @@ const replayed = (next: () => number): (() => () => number) => {
   }
 }
 
+/** For a message that waits behind others of its rule. It makes its calls early, so that they share a run of jq with theirs. */
+export interface JqPlace {
+  /** Resolves when the earlier messages have been evaluated. */
+  readonly turn: Promise<unknown>
+  /** The most output that the message may hold before its turn. A call that exceeds this is made again in its turn. */
+  readonly heldLengthMax: number
+}
+
 /** Repeats `evaluate` until it has the results of all its calls. Every round sees the same times and random numbers. Rejects with its error. */
 export const evaluateWithJq = async <A>(
   { environment, input }: Frame,
   run: (call: JqCall) => Promise<JqResult>,
-  evaluate: (frame: Frame) => A
+  evaluate: (frame: Frame) => A,
+  place?: JqPlace
 ): Promise<A> => {
   const [times, randoms] = [replayed(environment.nowMs), replayed(environment.random)]
   const results: Array<JqResult> = []
+  let waiting = place
+  let heldLength = 0
   for (;;) {
     const repeatable: Environment = { ...environment, nowMs: times(), random: randoms() }
     const frame = new Frame(input, repeatable)
     frame.jqResults = results
     try {
-      return evaluate(frame)
+      if (waiting === undefined) return evaluate(frame)
+      // The outputs can be large, so they are made again in the message's turn.
+      evaluate(frame)
     } catch (error) {
       if (!(error instanceof JqPending)) throw error
       if (results.length >= jqLimits.callsMax) fail(`the rule calls jq more than ${jqLimits.callsMax} times for this message`)
-      results.push(await run(error.call))
+      const result = await run(error.call)
+      heldLength += "lines" in result ? result.lines.length : result.error.length
+      if (waiting === undefined || heldLength <= waiting.heldLengthMax) {
+        results.push(result)
+        continue
+      }
     }
+    await waiting.turn
+    waiting = undefined
   }
 }
