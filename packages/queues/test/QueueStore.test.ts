@@ -59,7 +59,8 @@ describe("a queue with a shard", () => {
   it.each([
     [200, "in order"],
     [200, "in reverse"],
-    [1, "in order"]
+    [1, "in order"],
+    [1, "in reverse"]
   ])("reads rejected messages together (batches of %i, rejected %s)", (batchCount, order) => {
     const { commit, consumer, ids, queue, shard, world } = holding(batchCount)
     const rejected = order === "in order" ? ids : ids.toReversed()
@@ -67,6 +68,19 @@ describe("a queue with a shard", () => {
     commit()
     expect([rejected.length, world.letters.map(({ message }) => idOf(message))]).toEqual([200, rejected])
     expect(shard.reads).toBeLessThan(5)
+  })
+
+  it("finds a rejected message behind a much larger one that was rejected later", () => {
+    const { commit, queue, world } = make({ deadLetterExchange: "dead" })
+    const consumer = new TestConsumer()
+    queue.consume(consumer, plainConsume)
+    for (const id of [1, 2]) {
+      queue.publish(messageOf(id, { bodySize: id === 1 ? 100_000 : 8 }), world, id)
+      commit()
+    }
+    for (const id of [2, 1]) queue.reject(consumer.take(id))
+    commit()
+    expect(world.letters.map(({ message }) => idOf(message))).toEqual([2, 1])
   })
 
   it("reads requeued messages together although they were published one at a time", () => {

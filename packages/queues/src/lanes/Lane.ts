@@ -23,7 +23,7 @@ const readBytesMax = 192 * 1024
 /** Messages that the window has when the next read begins. */
 const windowLow = 1024
 
-/** A read for one entry also serves the others within so many offsets after it. */
+/** A read for one entry also serves the others within so many offsets of it. */
 const nearOffsetsMax = 512
 /** An estimate of a stored message's size without its body. */
 const recordBytes = 128
@@ -36,12 +36,14 @@ const takenOrderShift = 2 ** 29
 
 const orderOf = ({ order }: Entry): number => order
 
-/** The bytes to read for the first entry and those near it. Messages that were published one at a time have a batch each. */
-const bytesToRead = (entries: ReadonlyArray<Entry>): number => {
+/** The read for the first entry and those near it. Messages that were published one at a time have a batch each. */
+const readAround = (entries: ReadonlyArray<Entry>): { readonly from: number; readonly bytesMax: number } => {
   const [{ bodySize, offset: first }] = entries
-  let last = first
-  for (const { offset } of entries) if (offset > last && offset < first + nearOffsetsMax) last = offset
-  return last === first ? 1 : Math.min(readBytesMax, (last - first + 1) * (bodySize + recordBytes))
+  const bytesEach = bodySize + recordBytes
+  const distanceMax = Math.min(nearOffsetsMax, readBytesMax / 2 / bytesEach)
+  const near = entries.map(({ offset }) => offset).filter((offset) => offset >= 0 && Math.abs(offset - first) < distanceMax)
+  const [from, last] = [Math.min(first, ...near), Math.max(first, ...near)]
+  return { from, bytesMax: from === last ? 1 : (last - from + 1) * bytesEach }
 }
 
 /** What a lane needs of its queue. */
@@ -412,9 +414,13 @@ export class Lane implements LaneStoreOwner {
 
   /** Reads the message of the first entry, if the store still has it, and those of the other entries that are stored near it. */
   fetch(entries: ReadonlyArray<Entry>, callback: (messagesByOffset: ReadonlyMap<number, QueueMessage>) => void): void {
-    ;(this.store as LaneStore).read(entries[0].offset, bytesToRead(entries), (found) =>
-      callback(new Map(found.map(({ offset, message }) => [offset, message])))
-    )
+    const { bytesMax, from } = readAround(entries)
+    const [first] = entries
+    ;(this.store as LaneStore).read(from, bytesMax, (found, nextOffset) => {
+      // The messages before the first entry were larger than estimated.
+      if (from < first.offset && nextOffset <= first.offset) this.fetch([first], callback)
+      else callback(new Map(found.map(({ offset, message }) => [offset, message])))
+    })
   }
 
   private enterStored({ message, offset, arrivedAtMs, failures, wasGivenOut }: StoredMessage): void {
