@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { changedValues } from "../src/audit/core/changedValues.js"
+import { changedValues, hidden } from "../src/audit/core/changedValues.js"
 
 it("names only the fields that differ, by their paths", () => {
   const before = { quota: { a: 1, b: 2 }, role: "viewer" }
@@ -13,7 +13,12 @@ it("names only the fields that differ, by their paths", () => {
 })
 
 it("says that a secret has changed, and shows none", () => {
-  const stateOf = (secret: string) => ({ sasl: { password: secret }, url: `amqp://a:${secret}@host`, list: [{ token: secret }] })
+  const stateOf = (secret: string) => ({
+    sasl: { password: secret },
+    url: `amqp://a:${secret}@host`,
+    list: [{ token: secret }],
+    sql: hidden(secret)
+  })
   const values = changedValues({ before: stateOf("hidden-1"), after: stateOf("hidden-2") })
   expect(values?.[0]).toEqual({ field: "sasl.password", before: "***", after: "*** (new)" })
   expect(JSON.stringify(values)).not.toContain("hidden")

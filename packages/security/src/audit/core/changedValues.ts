@@ -12,13 +12,21 @@ export interface ChangedStates {
   readonly after: unknown
 }
 
+/** A value that is compared, and shown only as a mask. */
+export class Hidden {
+  constructor(readonly value: unknown) {}
+}
+
+export const hidden = (value: unknown): Hidden | undefined => (value === undefined ? undefined : new Hidden(value))
+
 const fieldsMax = 32
 const textMax = 500
 /** Of a long text, so many characters before the first difference are shown. */
 const leadLength = 100
 const mask = "***"
 
-const isRecord = (value: unknown): value is object => typeof value === "object" && value !== null && !Array.isArray(value)
+const isRecord = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Hidden)
 
 /** Nested fields are named by their path. */
 const flatten = (value: unknown, path = "", fields = new Map<string, unknown>()): ReadonlyMap<string, unknown> => {
@@ -43,7 +51,9 @@ const excerpt = (text: string | undefined, start: number): string | undefined =>
 
 const changeOf = (field: string, before: unknown, after: unknown): ChangedValue => {
   const name = ownPrefix(redactText(field, mask), textMax)
-  if (isSecretName(field) && [before, after].some((value) => typeof value === "string" || Array.isArray(value))) {
+  const isSecret = (value: unknown) =>
+    value instanceof Hidden || (isSecretName(field) && (typeof value === "string" || Array.isArray(value)))
+  if (isSecret(before) || isSecret(after)) {
     const replaced = before === undefined ? mask : `${mask} (new)`
     return { field: name, before: before === undefined ? undefined : mask, after: after === undefined ? undefined : replaced }
   }
@@ -52,7 +62,7 @@ const changeOf = (field: string, before: unknown, after: unknown): ChangedValue 
   return { field: name, before: excerpt(old, start), after: excerpt(now, start) }
 }
 
-/** Returns undefined if nothing differs. A text under a name such as `password` is compared, and shown only as a mask. */
+/** Returns undefined if nothing differs. A text under a name such as `password` counts as `Hidden`. */
 export const changedValues = (states: ChangedStates | undefined): ReadonlyArray<ChangedValue> | undefined => {
   const [before, after] = [flatten(states?.before), flatten(states?.after)]
   const fields = [...new Set([...before.keys(), ...after.keys()])].filter(

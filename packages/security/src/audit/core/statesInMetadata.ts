@@ -17,7 +17,7 @@ import { rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import { roles } from "@effectmq/schemas/metadata/Role"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import * as Struct from "effect/Struct"
-import type { ChangedStates } from "./changedValues.js"
+import { type ChangedStates, hidden } from "./changedValues.js"
 
 type Find = (image: Image, tenant: string, target: string) => unknown
 
@@ -37,8 +37,7 @@ const finders: ReadonlyArray<readonly [RegExp, Find]> = [
     /^user-(put|delete)/,
     (image, tenant, name) => {
       const user = userOf(image, tenant, name)
-      // `changedValues` masks the field `password`.
-      const password = user?.passwordHash ?? (user?.scram ?? user?.scram512)?.salt
+      const password = hidden(user?.passwordHash ?? (user?.scram ?? user?.scram512)?.salt)
       return user && { superuser: user.superuser, role: user.role, scram: (user.scram ?? user.scram512) !== undefined, password }
     }
   ],
@@ -91,15 +90,22 @@ const finders: ReadonlyArray<readonly [RegExp, Find]> = [
     /^rule-/,
     (image, tenant, name) => {
       const rule = defined(image, rules, tenant, name)
-      return rule && Struct.omit(rule, ["run", "startOffsets"])
+      if (rule === undefined) return undefined
+      // The SQL and the templates may contain secrets.
+      const actions = rule.actions.map((action) => ({
+        ...action,
+        payload: hidden(action.payload),
+        headers: hidden(action.headers)
+      }))
+      return { ...Struct.omit(rule, ["run", "startOffsets"]), sql: hidden(rule.sql), actions: { ...actions } }
     }
   ],
   [
     /^mirror-(put|delete)/,
     (image, tenant, name) => {
       const options = defined(image, clusterMirrors, tenant, name)?.options
-      // `changedValues` masks the passwords and the field `secrets`.
-      return options && { ...options, tls: options.tls && { secrets: JSON.stringify(options.tls) } }
+      // `changedValues` masks the passwords by their names.
+      return options && { ...options, tls: hidden(options.tls) }
     }
   ],
   [
