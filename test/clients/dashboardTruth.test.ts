@@ -2,6 +2,7 @@
  * In a real browser, on one node and on three: the dashboard acts on the object that it shows, does no more than was confirmed, and shows
  * only what is true.
  */
+import { rm } from "node:fs/promises"
 import type { Browser } from "playwright-core"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
@@ -23,7 +24,8 @@ let admin: ReturnType<typeof adminOf>
 const openDashboard = () => dashboardPage(browser, broker.adminUrl)
 
 const publishTo = async (queue: string, count: number) => {
-  for (let n = 0; n < count; n++) await admin.call("POST", "amqp/publish", { exchange: "", routingKey: queue, payload: btoa(`job ${n}`) })
+  for (let n = 0; n < count; n++)
+    await admin.call("POST", "amqp/publish", { exchange: "", routingKey: queue, payload: btoa(`job ${n}`) })
 }
 
 /** In a cluster, these requests go to other nodes. */
@@ -47,7 +49,9 @@ const casesOfEverySize = () => {
     await page.getByRole("dialog").waitFor({ state: "hidden" })
     await button("Delete").click()
     await answer(/twin.*Tenant: acme/, "Delete")
-    expect([(await admin.ask("GET", "topics/twin?tenant=acme")).status, (await admin.ask("GET", "topics/twin")).status]).toEqual([404, 200])
+    expect([(await admin.ask("GET", "topics/twin?tenant=acme")).status, (await admin.ask("GET", "topics/twin")).status]).toEqual([
+      404, 200
+    ])
     await admin.call("DELETE", "tenants/acme")
     await sees("There is no tenant acme")
   })
@@ -74,7 +78,11 @@ const casesOfEverySize = () => {
     await answer("now has 1 message", "Delete anyway")
     await page.waitForURL(/#\/queues$/)
 
-    const sleeper = await mqttAt(broker.port, { clientId: "sleeper", clean: false, properties: { sessionExpiryInterval: 600 } }, "wake")
+    const sleeper = await mqttAt(
+      broker.port,
+      { clientId: "sleeper", clean: false, properties: { sessionExpiryInterval: 600 } },
+      "wake"
+    )
     await sleeper.client.endAsync()
     await open("clients/sleeper")
     await button("Clear queue").click()
@@ -124,7 +132,12 @@ const casesOfEverySize = () => {
       await admin.call("POST", "amqp/bindings", { source: "amq.match", destination: "typed", routingKey: "", arguments: given })
     await open(`routes/${encodeURIComponent('["amqp","amq.match"]')}`)
     await sees("Reaches 0 receivers")
-    for (const [headers, isRouted] of [[{ prio: 5 }, true], [{ prio: "5" }, false], [{ ver: "2" }, true], [{ ver: 2 }, false]] as const) {
+    for (const [headers, isRouted] of [
+      [{ prio: 5 }, true],
+      [{ prio: "5" }, false],
+      [{ ver: "2" }, true],
+      [{ ver: 2 }, false]
+    ] as const) {
       await fill({ "Headers (JSON)": JSON.stringify(headers) })
       await button("Explore").click()
       await sees(isRouted ? "Reaches 1 receiver" : "Reaches 0 receivers")
@@ -193,7 +206,10 @@ const casesOfEverySize = () => {
     status = 503
     await admin.call("POST", "records/bills", { payload: "waits" })
     await open("")
-    await region("Backlog").getByRole("listitem").filter({ hasText: /billing\s*connector\s*1$/ }).waitFor()
+    await region("Backlog")
+      .getByRole("listitem")
+      .filter({ hasText: /billing\s*connector\s*1$/ })
+      .waitFor()
     await admin.call("DELETE", "connectors/billing")
   })
 }
@@ -206,7 +222,10 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
 
   describe("of one node", () => {
     beforeAll(async () => {
-      broker = await BrokerProcess.start({ ...options, settings: { ...options.settings, "rocketmq.enabled": true, "rocketmq.tcp.port": 0 } })
+      broker = await BrokerProcess.start({
+        ...options,
+        settings: { ...options.settings, "rocketmq.enabled": true, "rocketmq.tcp.port": 0 }
+      })
       admin = adminOf(broker)
     }, timeout)
     afterAll(() => broker?.remove())
@@ -217,7 +236,11 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
       const { answer, button, field, fill, open, sees, unfold } = await openDashboard()
       await admin.put("topics/checked")
       await admin.call("PATCH", "schema-config", { subject: "loose", compatibility: "NONE" })
-      for (const [subject, type] of [["strict", "object"], ["loose", "string"], ["loose", "number"]])
+      for (const [subject, type] of [
+        ["strict", "object"],
+        ["loose", "string"],
+        ["loose", "number"]
+      ])
         await admin.call("POST", `schemas/${subject}/versions`, { type: "JSON", schema: JSON.stringify({ type }) })
       await admin.put("schema-bindings/topic/checked", { subject: "strict", onInvalid: "refuse" })
       await open("schemas")
@@ -280,7 +303,14 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
       await rows("Record list").toHaveLength(6)
       await look("records-shown")
       const offsets = () => region("Record list").locator("td:nth-child(3)").allInnerTexts()
-      const shown = ['"status": "failed", "n": [ 1, 2 ]', '{ "id": 7 }', "ad be ef", '"city": "Oslo"', "two lines\\u202e", "12345"]
+      const shown = [
+        '"status": "failed", "n": [ 1, 2 ]',
+        '{ "id": 7 }',
+        "ad be ef",
+        '"city": "Oslo"',
+        "two lines\\u202e",
+        "12345"
+      ]
       for (const text of shown) await region("Record list").getByText(text).first().waitFor()
       for (const [offset, text] of shown.entries()) {
         await field("Search").fill(text)
@@ -340,6 +370,7 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
       const urlOf = (scheme: string) => `${scheme}://user:sesame@${host}${scheme === "postgres" ? "/db" : ""}`
       const ofCatalog = { "Catalog URL": `http://${host}`, Table: "a.b", "Catalog token": "token" }
       const folder = `${broker.dataDir}-parquet`
+      onTestFinished(() => rm(folder, { recursive: true, force: true }))
       const forms = [
         ["mqtt", { URL: urlOf("mqtt"), "Filter to subscribe to": "in/#" }, { url: urlOf("mqtt"), subscribe: ["in/#"] }],
         ["kafka", { URL: urlOf("kafka"), "Remote topic": "far" }, { url: urlOf("kafka"), remoteTopic: "far" }],
@@ -347,7 +378,11 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
         ["shovel", { "To URL": urlOf("amqp"), "To queue": "far" }, { to: { url: urlOf("amqp"), queue: "far" } }],
         ["parquet", { Folder: folder }, { folder }],
         ["parquet in S3", ofS3, { s3 }],
-        ["parquet in Iceberg", { ...ofS3, ...ofCatalog }, { s3, iceberg: { catalog: `http://${host}`, table: "a.b", token: "token" } }]
+        [
+          "parquet in Iceberg",
+          { ...ofS3, ...ofCatalog },
+          { s3, iceberg: { catalog: `http://${host}`, table: "a.b", token: "token" } }
+        ]
       ] as const
       for (const [form, fields, stored] of forms) {
         const name = form.replaceAll(" ", "-")
@@ -411,7 +446,9 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
       await page.locator("input[name=connectionsMax]:focus").fill("0")
       await page.keyboard.press("Enter")
       await answer("locks its clients out", "Save")
-      await button("Change", row(/^small/)).and(page.locator(":focus")).waitFor()
+      await button("Change", row(/^small/))
+        .and(page.locator(":focus"))
+        .waitFor()
     })
 
     it("follows a change of role, and shows the warning of an answer", async () => {
@@ -449,7 +486,11 @@ describe.runIf(canRun)("the dashboard", { timeout }, () => {
   describe("of three nodes", () => {
     let cluster: ClusterProcesses
     beforeAll(async () => {
-      cluster = await ClusterProcesses.start({ nodes: 3, ...options, settings: { ...options.settings, "rocketmq.enabled": true, "rocketmq.tcp.port": 0 } })
+      cluster = await ClusterProcesses.start({
+        nodes: 3,
+        ...options,
+        settings: { ...options.settings, "rocketmq.enabled": true, "rocketmq.tcp.port": 0 }
+      })
       broker = cluster.node(2)
       admin = adminOf(broker)
     }, timeout)

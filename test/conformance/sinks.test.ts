@@ -50,6 +50,7 @@ for (const batch of [undefined, "jsonl"]) {
 
 sinkSuite("kafka", () => sender, {
   reason: /INVALID_RECORD/,
+  learnsAddress: true,
   open: async (name) => {
     await remoteAdmin.put(`topics/${name}`, { partitions: 1 })
     const relay = await relayTo(remote.kafkaPort)

@@ -22,6 +22,8 @@ export interface SinkUnderTest {
   readonly reason?: RegExp
   /** The target's refusal loses the confirmations of earlier records, so these can be repeated. */
   readonly losesConfirms?: boolean
+  /** Once connected, the connector knows the target's own address, so `setReachable` has no effect any more. */
+  readonly learnsAddress?: boolean
 }
 
 export const numbers = (count: number): Array<number> => Array.from({ length: count }, (_, n) => n)
@@ -59,7 +61,7 @@ export const relayTo = async (port: number) => {
 
 const recordOf = (n: number, isBad = false) => ({ value: JSON.stringify({ n, note: isBad ? "PRIVATE".repeat(300) : "ok" }) })
 
-export const sinkSuite = (kind: string, senderOf: () => Sender, { losesConfirms, open, reason }: SinkUnderTest) =>
+export const sinkSuite = (kind: string, senderOf: () => Sender, { learnsAddress, losesConfirms, open, reason }: SinkUnderTest) =>
   describe(`the sink ${kind}`, () => {
     it("stores the records around bad ones, and keeps their values out of the log and the public status", async () => {
       const [{ admin, connect, publicText }, name] = [senderOf(), `${kind}-bad`]
@@ -91,17 +93,30 @@ export const sinkSuite = (kind: string, senderOf: () => Sender, { losesConfirms,
       await connect(name, target.options, [recordOf(0, true), recordOf(1)])
       await admin.countersReach(`connectors/${name}`, { sent: 1, deadLetters: 1, lag: 0 })
       // These stand for records whose cause has been fixed. Their offsets are behind the target's position, and not in order.
-      for (const [n, by, offset] of [[2, name, 1], [3, name, 0], [4, "other", 0]] as const) {
-        const headers = { "dead-letter-by": `connector ${by}`, "dead-letter-source": `${name}/0/${offset}`, "dead-letter-reason": "no" }
+      for (const [n, by, offset] of [
+        [2, name, 1],
+        [3, name, 0],
+        [4, "other", 0]
+      ] as const) {
+        const headers = {
+          "dead-letter-by": `connector ${by}`,
+          "dead-letter-source": `${name}/0/${offset}`,
+          "dead-letter-reason": "no"
+        }
         await admin.call("POST", `records/${dead}`, { payload: recordOf(n).value, headers })
       }
       const resend = () => admin.ask("POST", `connector-dead-letters/${name}/resend`, { partition: 0, beforeOffset: 4 })
-      target.setReachable(false)
-      expect([(await resend()).status, numbersIn(await admin.records(dead))]).toEqual([503, [0, 2, 3, 4]])
-      target.setReachable(true)
+      if (learnsAddress !== true) {
+        target.setReachable(false)
+        expect([(await resend()).status, numbersIn(await admin.records(dead))]).toEqual([503, [0, 2, 3, 4]])
+        target.setReachable(true)
+      }
       expect((await resend()).body).toEqual({ sent: 2, rejected: 1, kept: 1, nextOffset: 4 })
       expect((await resend()).body).toEqual({ sent: 0, rejected: 0, kept: 0, nextOffset: 4 })
-      expect([await target.stored(), numbersIn(await admin.records(dead))]).toEqual([[1, 2, 3], [0, 4]])
+      expect([await target.stored(), numbersIn(await admin.records(dead))]).toEqual([
+        [1, 2, 3],
+        [0, 4]
+      ])
       expect(numbersIn(await admin.records(name))).toEqual([0, 1])
     })
 

@@ -3,7 +3,20 @@
  */
 import { describe, expect, it } from "vitest"
 import { changeWords } from "../page/node/changeWords.js"
-import { ago, bytes, csvOf, duration, lineOf, milliseconds, payloadText, rate, short, shortList, visible, timeMsOf } from "../page/text.js"
+import {
+  ago,
+  bytes,
+  csvOf,
+  duration,
+  lineOf,
+  milliseconds,
+  payloadText,
+  rate,
+  short,
+  shortList,
+  visible,
+  timeMsOf
+} from "../page/text.js"
 
 describe("names of others", () => {
   it("show control characters and marks that turn the direction of writing", () => {

@@ -11,8 +11,7 @@ import { activeMirrorOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
 import { connectors, ownDeadLetterTopicOf } from "@effectmq/schemas/metadata/Connector"
-import { topicPartitions } from "@effectmq/topics/TopicPartitions"
-import { shardOf, TopicReader } from "@effectmq/topics/TopicReader"
+import { TopicReader } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
 import { outageOf } from "../Connector.js"
 import { NodeRules } from "../engine/NodeRules.js"
@@ -39,14 +38,15 @@ export const resendDeadLetters = handle(ruleRoutes, "POST /connector-dead-letter
   if (activeMirrorOf(image, topic) !== undefined)
     return yield* conflict(`${topic.name} is read-only until its mirror is promoted`)
   if (partition >= topic.partitions) return yield* badRequest(`the topic ${topic.name} has no partition ${partition}`)
-  if (!(yield* topicPartitions).has(topic, partition))
+  const engine = yield* (yield* NodeRules).load
+  const localShard = engine.localShardOf(topic, partition)
+  if (localShard === undefined)
     return yield* notFound(`partition ${partition} of ${topic.name} has no leader at the moment: try again`)
 
-  const engine = yield* (yield* NodeRules).load
   const isOwn = topic.name === ownDeadLetterTopicOf(name)
   const counts = { sent: 0, rejected: 0, kept: 0 }
   const resendAll = Effect.gen(function* () {
-    const shard = yield* Effect.mapError(shardOf(topic, partition), outageOf)
+    const shard = yield* Effect.mapError(localShard, outageOf)
     if (shard === undefined) return beforeOffset
     const resend = yield* engine.openResending(tenant, name, { topic, isTrimmed: isOwn, counts })
     const reader = new TopicReader(topic, partition, shard)

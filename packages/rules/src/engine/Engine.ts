@@ -5,6 +5,7 @@ import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import type { MessagingService } from "@effectmq/messaging/Messaging"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
+import { has } from "@effectmq/metadata/core/placement/Placement"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { withHeaderFrame } from "@effectmq/registry/payloads/Frame"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
@@ -20,6 +21,10 @@ import {
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { shardOf } from "@effectmq/topics/TopicReader"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { CompiledRule, messageOf } from "../core/CompiledRule.js"
@@ -218,8 +223,20 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
       }
     }
     stops.push(recreateBuffers(metadata, works), readAccessEvents(messaging.accessEvents, works))
+    const contextsByGroup = new Map<ActiveGroup, Context.Context<ShardEngines>>()
     return {
-      serve: (group: ActiveGroup) => serveGroup(group, works),
+      serve: (group: ActiveGroup) =>
+        Effect.gen(function* () {
+          contextsByGroup.set(group, yield* Effect.context<ShardEngines>())
+          yield* Effect.addFinalizer(() => Effect.sync(() => contextsByGroup.delete(group)))
+          yield* serveGroup(group, works)
+        }),
+      /** Opens a partition in its shard group, where it can also be trimmed. It is undefined unless this node serves that group. */
+      localShardOf: (topic: Topic, partition: number) => {
+        const [, context] =
+          contextsByGroup.entries().find(([{ groupId }]) => has(metadata.image(), groupId, topic, partition)) ?? []
+        return context && Effect.provideContext(shardOf(topic, partition), context)
+      },
       compile,
       reports: (tenant: string, mayCopy?: (topic: string) => boolean) =>
         Effect.suspend(() =>

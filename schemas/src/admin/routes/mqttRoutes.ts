@@ -19,7 +19,10 @@ export const mqttRoutes = {
   "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
   "GET /sessions/:clientId": viewer("One session with its in-flight messages", { query, answer: Sessions.SessionView }),
   "POST /sessions/:clientId/kick": operator("Disconnects the client, keeps the session", { query }),
-  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query: Queries.CountedLossQuery, answer: Sessions.SessionCleared }),
+  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", {
+    query: Queries.CountedLossQuery,
+    answer: Sessions.SessionCleared
+  }),
   "GET /sessions/:clientId/messages": viewer("The messages that wait for the client", {
     query: WaitingQuery,
     answer: Messages.WaitingList

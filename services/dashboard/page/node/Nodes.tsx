@@ -6,7 +6,7 @@ import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster
 import { nodeStateOf, troubleOf } from "@effectmq/schemas/admin/nodeState"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
-import { useLive } from "../live.js"
+import { silence, useLive } from "../live.js"
 import { number, short, visible } from "../text.js"
 import { actionsColumn, Form, InputField, More, Problem, State, Table } from "../ui.js"
 
@@ -60,7 +60,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
         cell: (node) => `${node.nodeId} ${short(node.name)}${node.nodeId === of?.askedNodeId ? " (this one)" : ""}`
       },
       { head: "Role", cell: (node) => (node.nodeId === of?.leaderId ? "leader" : node.part) },
-      { head: "State", cell: (node) => <NodeState of={node} /> },
+      { head: "State", cell: (node) => (silence.value === undefined ? <NodeState of={node} /> : "unknown") },
       { head: "Lag", cell: (node) => (node.lag === undefined ? "–" : number(node.lag)), right: true },
       { head: "Version", cell: (node) => visible(node.version) },
       { head: "Address", cell: (node) => node.address || "–" },
@@ -112,8 +112,8 @@ const GroupTable = () => (
       { head: "Partitions", cell: ({ partitions }) => number(partitions), right: true },
       {
         head: "Lag (bytes)",
-        cell: ({ followers }) =>
-          followers.some(({ lagBytes }) => lagBytes === undefined)
+        cell: ({ followers, replicas }) =>
+          followers.length < replicas.length - 1 || followers.some(({ lagBytes }) => lagBytes === undefined)
             ? "unknown"
             : number(Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))),
         right: true
