@@ -30,6 +30,13 @@ export interface LabelledValue {
   readonly value: number
 }
 
+export interface GaugesOptions {
+  /** The values only ever go up, and are exported as counters. */
+  readonly isCounter?: boolean
+  /** `snapshot` leaves the values out, so that `$SYS` topics do not show them to clients. */
+  readonly isOnlyExported?: boolean
+}
+
 export interface MetersService {
   /** The same name and labels give the same counter. The broker's own names begin with `effectmq_`, and those of its counters end in `_total`. */
   counter(name: string, help: string, labels?: Labels): Counter
@@ -41,7 +48,7 @@ export interface MetersService {
    * Gauges whose labels come and go with what they measure: `read` tells all of them at scrape time. It has to bound them itself; those
    * past the exporter's own bound are left out.
    */
-  gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void
+  gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>, options?: GaugesOptions): void
   histogram(name: string, help: string, buckets: ReadonlyArray<number>, labels?: Labels): Histogram
   /** Every current value, for $SYS topics and the admin API: name with labels to number. */
   snapshot(): ReadonlyMap<string, number>

@@ -8,6 +8,10 @@ import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { TenantAccount } from "./accounts/core/TenantAccount.js"
+import { TenantAccounts } from "./accounts/TenantAccounts.js"
+import { asBuiltIn } from "./guards/PartGuard.js"
 import { RateLimiter, type RateLimits } from "./rates/core/RateLimiter.js"
 
 export interface TenantQuotasService {
@@ -17,11 +21,26 @@ export interface TenantQuotasService {
   rate(tenant: string): RateLimiter
   /** The current limits of each single client. MQTT takes them from its option `clientRate`. */
   readonly clientLimits?: () => RateLimits
+  /** What the tenants use, in all protocols together. A part of your own needs none. */
+  readonly accounts?: TenantAccounts
 }
 
 export class TenantQuotas extends Context.Service<TenantQuotas, TenantQuotasService>()("@effectmq/security/TenantQuotas") {}
 
 const noQuota: TenantQuota = {}
+
+/** New accounts, which follow the quotas and rates of the service. */
+export const makeAccounts = (quotas: Pick<TenantQuotasService, "quota" | "rate">): TenantAccounts =>
+  new TenantAccounts({ quotaOf: (tenant) => () => quotas.quota(tenant), rate: (tenant) => quotas.rate(tenant) })
+
+/** If the service has no accounts, the caller gets its own. */
+export const accountsOf = (quotas: TenantQuotasService): TenantAccounts => quotas.accounts ?? makeAccounts(quotas)
+
+/** For the parts that also run in a composition without quotas, where this gives undefined. */
+export const sharedAccounts: Effect.Effect<TenantAccounts | undefined> = Effect.map(
+  Effect.serviceOption(TenantQuotas),
+  (quotas) => Option.getOrUndefined(quotas)?.accounts
+)
 
 /** Returns a function that creates each tenant's limiter on first use. */
 const limiters =
@@ -70,8 +89,11 @@ export const layer = (
       const configureAll = () => {
         for (const [tenant, limiter] of byTenant.entries()) limiter.configure(limitsOf(tenant))
       }
+      let changeCount = 0
       const stopFollowing = metadata.onChange((delta) => {
-        if (delta.before.tenantsById !== delta.after.tenantsById) configureAll()
+        if (delta.before.tenantsById === delta.after.tenantsById) return
+        changeCount++
+        configureAll()
       })
       const stopListening = defaults.onChange(configureAll)
       yield* Effect.addFinalizer(() =>
@@ -81,6 +103,16 @@ export const layer = (
         })
       )
       const ofClients = liveOf(clientRates)
-      return { quota, rate, clientLimits: () => ofClients.current }
+      /** Every message asks, so the answer is kept until the tenants change. */
+      const quotaOf = (tenant: string) => {
+        let [known, knownAt] = [quota(tenant), changeCount]
+        return () => {
+          if (knownAt === changeCount) return known
+          knownAt = changeCount
+          return (known = quota(tenant))
+        }
+      }
+      const accounts = new TenantAccounts({ quotaOf, rate }, yield* makeTenantMap<TenantAccount>(metadata))
+      return asBuiltIn<TenantQuotasService>({ quota, rate, clientLimits: () => ofClients.current, accounts })
     })
   )

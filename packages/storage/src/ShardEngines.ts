@@ -25,6 +25,8 @@ export interface ShardEnginesService {
   partitionsOf?(engine: EngineName, tenant: string, topic: string): Effect.Effect<ReadonlyArray<number>, StorageError> | undefined
   /** The history of a partition that was opened through these engines. Absent where no histories are recorded. */
   historyOf?(topicId: number, partition: number): PartitionHistory | undefined
+  /** The sizes of the tenant's open shards that hold messages. Absent outside a shard group. */
+  messageSizesOf?(tenant: string): Iterable<number>
 }
 
 export class ShardEngines extends Context.Service<ShardEngines, ShardEnginesService>()("@effectmq/storage/ShardEngines") {}

@@ -3,6 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 import { defaultQueueType, TenantQuota } from "../metadata/Tenant.js"
+import { UsageGauges, UsageTotals } from "../metadata/TenantUsage.js"
 
 /** An absent limit is none. */
 export const TenantSummary = Schema.Struct({
@@ -14,6 +15,18 @@ export const TenantSummary = Schema.Struct({
 export type TenantSummary = typeof TenantSummary.Type
 
 export const TenantList = Schema.Array(TenantSummary)
+
+/** Of the whole cluster. The totals count from `sinceMs`, when the tenant was created. `limits` include the configured rates. */
+export const TenantUsage = Schema.Struct({
+  tenant: Schema.String,
+  sinceMs: Schema.Number,
+  ...UsageGauges.fields,
+  ...UsageTotals.fields,
+  limits: TenantQuota
+})
+export type TenantUsage = typeof TenantUsage.Type
+
+export const TenantUsageList = Schema.Array(TenantUsage)
 
 const limit = Schema.optional(Schema.NullOr(Schema.Int))
 

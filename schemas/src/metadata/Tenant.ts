@@ -10,7 +10,9 @@ export const TenantQuota = Schema.Struct({
   connectionsMax: limit,
   publishMessagesPerSecondMax: limit,
   publishBytesPerSecondMax: limit,
-  subscriptionsMax: limit
+  subscriptionsMax: limit,
+  storedBytesMax: limit,
+  messageBytesMax: limit
 })
 export type TenantQuota = typeof TenantQuota.Type
 

@@ -17,6 +17,8 @@ import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
 import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopies.js"
 import { ShareRpcs, shareChannel } from "../../src/rpc/ShareRpcs.js"
+import { UsageRpcs, usageChannel } from "../../src/rpc/UsageRpcs.js"
+import { noGauges, noTotals } from "../../src/metadata/TenantUsage.js"
 import { TicketRpcs, ticketChannel } from "../../src/rpc/TicketRpcs.js"
 import { TransactionRpcs, transactionChannel } from "../../src/rpc/TransactionRpcs.js"
 import { WatermarkRpcs, watermarkChannel } from "../../src/rpc/WatermarkRpcs.js"
@@ -33,7 +35,8 @@ const groupsByChannel = {
   [transactionChannel]: TransactionRpcs,
   [ticketChannel]: TicketRpcs,
   [icebergChannelOf("run")]: IcebergRpcs,
-  [kafkaForwardChannel]: KafkaForwardRpcs
+  [kafkaForwardChannel]: KafkaForwardRpcs,
+  [usageChannel]: UsageRpcs
 }
 
 const tenant = "acme"
@@ -68,6 +71,13 @@ const proposal = {
 const samplesByCall: Readonly<
   Record<string, { readonly payloads: ReadonlyArray<unknown>; readonly results: ReadonlyArray<unknown> }>
 > = {
+  ReportUsage: {
+    payloads: [
+      { incarnation: "i", reports: [{ tenant, createdAtMs: 5, gauges: noGauges, totals: noTotals, takenMessages: 2, takenBytes: 9 }] }
+    ],
+    results: [true]
+  },
+  ClaimConnections: { payloads: [{ tenant, connections: 3, wanted: 2, connectionsMax: 10 }], results: [1] },
   GetWatermarks: {
     payloads: [{ groupId: 1, nodeId: 2, partitions: [[tenant, 7, 2, 3]] }],
     results: [null, { appliedIndex: 9, partitions: [null, ["1/4", 0, 12, 10]] }]

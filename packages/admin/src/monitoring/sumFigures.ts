@@ -12,8 +12,11 @@ const isLargest = (name: string): boolean =>
 
 const nameOf = (series: string): string => series.slice(0, series.includes("{") ? series.indexOf("{") : undefined)
 
+/** Every process has these figures for the whole cluster. */
+const isOfCluster = (series: string): boolean => series.startsWith("effectmq_tenant_")
+
 const both = (series: string, left: number, right: number, isCounted: boolean): number =>
-  (!isCounted && isLargest(nameOf(series))) || /[{,]quantile="/.test(series) ? Math.max(left, right) : left + right
+  (!isCounted && isLargest(nameOf(series))) || isOfCluster(series) || /[{,]quantile="/.test(series) ? Math.max(left, right) : left + right
 
 interface Family {
   readonly comments: Array<string>

@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as DeletedTopics from "../deletion/DeletedTopics.js"
 import { GuardedShard } from "./GuardedShard.js"
+import { MessageShards } from "./MessageShards.js"
 import * as PartitionHistories from "./PartitionHistories.js"
 
 const make = (group: PartitionHistories.Group) =>
@@ -25,6 +26,12 @@ const make = (group: PartitionHistories.Group) =>
     const home = engines.all.find(({ name }) => name === "file") ?? engines.all.find(({ name }) => name === "memory")
     const topics = home && (yield* DeletedTopics.make(group.groupId, home))
     const histories = home && (yield* PartitionHistories.make(group, home))
+
+    const messageShards = new MessageShards(metadata, group.groupId)
+    const stop = metadata.onChange(({ after, before, tenants }) => {
+      if (after.tenantsById !== before.tenantsById) for (const tenant of tenants.removed.keys()) messageShards.forgetTenant(tenant)
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
 
     /** Callers compare shards by identity, so each opening of a shard must return the same object. */
     const guardedByShard = new LargeWeakMap<Shard, GuardedShard>(byShardId)
@@ -42,13 +49,17 @@ const make = (group: PartitionHistories.Group) =>
         open: (id, options: TopicShardOptions) => {
           const { topicId } = options
           const opening = topics?.open(engine, id, options) ?? engine.open(id, options)
-          if (topicId === undefined || histories === undefined) return Effect.map(opening, served)
+          const serve = (shard: Shard): Shard => {
+            messageShards.opened(id, topicId, shard)
+            return served(shard)
+          }
+          if (topicId === undefined || histories === undefined) return Effect.map(opening, serve)
           return Effect.flatMap(opening, (shard) => {
             const refuseWhile = (isPending: () => boolean) => void (guardShard(shard).isForkPending = isPending)
-            return Effect.map(histories.check(engine, shard, topicId, refuseWhile), () => served(shard))
+            return Effect.map(histories.check(engine, shard, topicId, refuseWhile), () => serve(shard))
           })
         },
-        remove: (id) => topics?.removeShard(engine, id) ?? engine.remove(id)
+        remove: (id) => Effect.map(topics?.removeShard(engine, id) ?? engine.remove(id), () => messageShards.removed(id))
       })
 
     const guardedByEngine = new Map(engines.all.map((engine) => [engine, guard(engine)]))
@@ -56,6 +67,7 @@ const make = (group: PartitionHistories.Group) =>
       all: [...guardedByEngine.values()],
       engine: (name) => Effect.map(engines.engine(name), (engine) => guardedByEngine.get(engine) ?? guard(engine)),
       partitionsOf: (...topic) => engines.partitionsOf?.(...topic),
+      messageSizesOf: (tenant) => messageShards.sizesOf(tenant),
       ...(topics && { removeDeleted: (tenant, name) => topics.removeDeleted(tenant, name) }),
       ...(histories && { historyOf: histories.historyOf })
     }

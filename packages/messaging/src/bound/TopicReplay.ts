@@ -5,6 +5,8 @@
  * Invariant: it holds the messages of one read of one partition.
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
+import type { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -41,6 +43,8 @@ export interface ReplayRequest {
 
 export interface ReplaySource {
   readonly time: Time
+  /** Shared by the tenant's replays, so that only a few of them wait in the scheduler at once. */
+  readonly turns: FairQueue
   readonly topicId: Topic["topicId"]
   /** Returns undefined once the topic is deleted or has another filter. */
   topic(): Topic | undefined
@@ -50,6 +54,7 @@ export interface ReplaySource {
   rules(): PublishRules | undefined
 }
 
+const jobName = "messaging.topic-replay"
 const readLimits = { recordsMax: 500, bytesMax: 256 * 1024 }
 /** Reads of one partition in a row. They can share a fetched batch. */
 const readsInRowMax = 16
@@ -131,23 +136,36 @@ export class TopicReplay {
       const { positions, request, source } = this
       const shard = source.localShard(partition) ?? (yield* source.remoteShard(topic, partition))
       if (shard === undefined) return false
-      const known = positions[partition] ?? (yield* shard.offsetForTimestamp(request.sinceMs))
+      const known = positions[partition] ?? (yield* source.turns.run(shard.offsetForTimestamp(request.sinceMs)))
       // A restart empties a topic in memory, and its offsets begin again.
       const isEmptied = topic.engine === "memory" && known > shard.committedOffset()
       const from = isEmptied ? shard.startOffset() : Math.max(known, shard.startOffset())
       let position = (positions[partition] = from)
       const reader = new TopicReader(topic, partition, shard)
       for (let left = readsInRowMax; left > 0 && position < shard.committedOffset(); left--) {
-        const { isFull, nextOffset, records } = yield* reader.read(position, readLimits)
-        if (this.check() === undefined) break
-        for (const record of records) this.take(topic, partition, record)
-        position = positions[partition] = nextOffset
-        this.pump()
+        const read = yield* source.turns.run(this.readOnce(reader, topic, partition, position))
+        if (read === undefined) break
+        position = read.nextOffset
         if (this.waiting.size > 0) yield* this.until(() => [])
-        yield* this.until((wake) => [source.time.after(0, wake)])
-        if (!isFull) break
+        if (!read.isFull) break
       }
       return position > from
+    })
+  }
+
+  /** Reads, and delivers what the subscriber has room for, as one step of long work. Returns undefined if the replay has stopped. */
+  private readOnce(reader: TopicReader, topic: Topic, partition: number, position: number) {
+    return Effect.gen({ self: this }, function* () {
+      const nextTurn = Effect.callback<void>((resume) => inTurnWithRoom(jobName, () => resume(Effect.void), this.source.time))
+      yield* nextTurn
+      if (this.isStopped) return undefined
+      const read = yield* reader.read(position, readLimits)
+      yield* nextTurn
+      if (this.check() === undefined) return undefined
+      for (const record of read.records) this.take(topic, partition, record)
+      this.positions[partition] = read.nextOffset
+      this.pump()
+      return { isFull: read.isFull, nextOffset: read.nextOffset }
     })
   }
 

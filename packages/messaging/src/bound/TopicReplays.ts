@@ -2,6 +2,7 @@
  * Starts the replays that subscribers request of bound topics, and limits how many of them run at once.
  */
 import type { Time } from "@effectmq/runtime/clock/Time"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { hasConnectorMark } from "@effectmq/security/acl/core/connectorTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -22,8 +23,12 @@ export type RunningReplay = Pick<TopicReplay, "pump" | "stop" | "check"> & Parti
 /** Each replay reads the log by itself, and holds up to a batch of it. */
 const defaultReplaysMax = 256
 
+/** The scheduler serves paused jobs in order, so a tenant gets no more of it with many replays than with this number. */
+const readingMax = 4
+
 export class TopicReplays {
   private count = 0
+  private readonly turns = new FairQueue({ runningMax: readingMax })
 
   constructor(private readonly parts: TopicReplaysParts) {}
 
@@ -49,6 +54,7 @@ export class TopicReplays {
     const replay = new TopicReplay(
       {
         time,
+        turns: this.turns,
         topicId: chosen.topicId,
         topic: () => {
           const topic = topics.latest(chosen)

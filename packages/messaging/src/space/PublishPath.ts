@@ -51,6 +51,8 @@ interface Space {
 const hasOtherReceivers = ({ crowd, groups, logged, peers }: Route): boolean =>
   logged.length > 0 || groups.length > 0 || peers !== undefined || (crowd !== undefined && crowd.loggedCount > 0)
 
+const hasFeed = ({ feed }: SharedGroup): boolean => feed !== undefined
+
 /** A delivery that is put off is dropped without notice if its publish fails. Its snapshot counts as released after this time. */
 const putOffMsMax = 60_000
 
@@ -134,6 +136,17 @@ export class PublishPath {
       return matched
     }
     return this.publishStored(message, route, matched, acknowledger, token)
+  }
+
+  /** Whether `publish` would add the message to the log, a bound topic or the retained messages. */
+  wouldStore(message: Pick<Message, "payloadEnd" | "payloadStart" | "qos" | "retain" | "topic">): boolean {
+    // The removal of a retained message frees space.
+    if (message.retain) return message.payloadEnd > message.payloadStart
+    const route = this.space.routes.routeWithCrowd(message.topic)
+    if (route.streams.length > 0) return true
+    const { crowd, groups, logged, peers } = route
+    if (message.qos === 0) return false
+    return logged.length > 0 || peers !== undefined || (crowd?.loggedCount ?? 0) > 0 || groups.some(hasFeed)
   }
 
   get isBroadcastQueueFull(): boolean {

@@ -2,6 +2,7 @@
  * One tenant's messages in one shard group. Protocols publish and subscribe here. The space owns the tenant's stores and their lifecycle,
  * and `PublishPath` takes each message through them.
  */
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "../log/BacklogCount.js"
@@ -147,6 +148,9 @@ export class TenantSpace implements StreamReaders {
     this.observer = observer
   }
 
+  /** Set by MQTT, so that the wills of a lost shard group count as the tenant's usage. */
+  account: TenantAccount | undefined = undefined
+
   /** Call it as `onMessageEvent?.(...)`, so that no event is allocated without an observer. */
   get onMessageEvent(): MessageObserver | undefined {
     return this.observer
@@ -234,6 +238,12 @@ export class TenantSpace implements StreamReaders {
 
   get isBroadcastQueueFull(): boolean {
     return this.path.isBroadcastQueueFull
+  }
+
+  /** Returns the reason if the tenant's quota of stored bytes refuses the message. A delayed message is always stored. */
+  storageRefusal(account: TenantAccount, message: Message, isDelayed = false): string | undefined {
+    if (account.quota().storedBytesMax === undefined || !(isDelayed || this.path.wouldStore(message))) return undefined
+    return account.storageRefusal(message.payloadEnd - message.payloadStart)
   }
 
   /** See `PublishPath.refusesBroadcast`. */

@@ -7,7 +7,7 @@
  *
  * A user's metric, whose name lacks the prefix, is often registered while a message is handled. If it breaks an invariant, it is only omitted.
  */
-import type { Counter, Histogram, HistogramSummary, LabelledValue, Labels, MetersService } from "../Meters.js"
+import type { Counter, GaugesOptions, Histogram, HistogramSummary, LabelledValue, Labels, MetersService } from "../Meters.js"
 
 export const seriesPerNameMaxDefault = 200
 
@@ -47,6 +47,7 @@ export interface Family {
   readonly seriesByLabels: Map<string, Series>
   /** Of gauges that come and go; they have no series. */
   readAll?: () => ReadonlyArray<LabelledValue>
+  isOnlyExported?: boolean
 }
 
 /** A histogram of plain numbers: `counts[i]` observations lie in (`bounds[i - 1]`, `bounds[i]`]; the last count is above all bounds. */
@@ -134,9 +135,10 @@ export class MeterTable implements MetersService {
     this.observe("gauge", name, help, read, labels)
   }
 
-  gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void {
-    const family = this.family("gauge", name, help, {}, [])
+  gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>, options: GaugesOptions = {}): void {
+    const family = this.family(options.isCounter === true ? "observable counter" : "gauge", name, help, {}, [])
     if (family === undefined) return
+    family.isOnlyExported = options.isOnlyExported === true
     family.readAll = () => {
       try {
         const values = read()
@@ -162,6 +164,7 @@ export class MeterTable implements MetersService {
   snapshot(): ReadonlyMap<string, number> {
     const values = new Map<string, number>()
     for (const family of this.familiesByName.values()) {
+      if (family.isOnlyExported === true) continue
       for (const { labels, value } of family.readAll?.() ?? []) values.set(family.name + labelsToString(labels), value)
       for (const [labels, series] of family.seriesByLabels) {
         switch (series.kind) {

@@ -298,6 +298,9 @@ export class PeerWills {
     // A refused will may be on its way to a dead-letter topic.
     if (passed === undefined) return attempt.end("volatile")
     const { message, trace } = passed
+    // These wills do not wait for the rate, because their number cannot grow. Later publishes wait for them instead.
+    space.account?.reserve(space.time.nowMs(), message.payload.length)
+    space.account?.received(1, message.payload.length)
     // At QoS 0, nothing reports when a held will is published, or when the holders of a retained will have stored it.
     if (message.qos === 0) attempt.end(message.retain || space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
     const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt.end(error === undefined ? "stored" : "failed")

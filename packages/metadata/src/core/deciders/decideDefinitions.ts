@@ -5,6 +5,7 @@ import { DefinitionChanged, LimitReached, UnknownTenant } from "@effectmq/schema
 import { compatibilityLevel, migrationNotes } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { savedUsage } from "@effectmq/schemas/metadata/TenantUsage"
 import { limitInForce, settingByLimit } from "../ConfiguredLimits.js"
 import type { DefinitionTable } from "../image/DefinitionTable.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
@@ -16,6 +17,9 @@ const checkWrite = ({ kind, name }: DefinitionWrite) =>
   /^[a-z0-9-]{1,64}$/.test(kind)
     ? checkText("name", name, 1)
     : invalid("kind", kind, "1 to 64 lowercase letters, digits or hyphens")
+
+/** A tenant at its limits must not keep its cluster from starting, from finishing an upgrade, or from counting usage. */
+const unlimitedKinds: ReadonlySet<string> = new Set([migrationNotes.kind, compatibilityLevel.kind, savedUsage.kind])
 
 /** What is over a limit already may still shrink. */
 const overLimit = (what: string, max: number, before: number, after: number, setting: string | undefined) =>
@@ -58,8 +62,7 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
     }
   }
 
-  // A tenant at its limits must not keep its cluster from starting, or from finishing an upgrade.
-  if (writes.some(({ kind }) => kind === migrationNotes.kind || kind === compatibilityLevel.kind)) return done(...events)
+  if (writes.some(({ kind }) => unlimitedKinds.has(kind))) return done(...events)
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
   const sizeMax = shareOf(Math.floor(limitInForce("definitionsMax", configured) / 2), before.size - held.size)

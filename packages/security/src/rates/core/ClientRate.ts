@@ -18,6 +18,11 @@ export class ClientRate extends RateLimiter {
     return super.unlimited && this.tenant.unlimited
   }
 
+  override get revision(): number {
+    this.configure(this.ownLimits())
+    return super.revision + this.tenant.revision
+  }
+
   override take(nowMs: number, messages: number, bytes: number): number {
     this.configure(this.ownLimits())
     return Math.max(super.take(nowMs, messages, bytes), this.tenant.take(nowMs, messages, bytes))

@@ -4,6 +4,10 @@
  * What was received is taken whether or not there is enough; the bucket then holds a debt, and says how long to stop reading
  * until it is paid. The caller brings a clock that counts milliseconds and should not go back; where it does, no time passed.
  */
+
+/** A time that is further back than this means that the clock was set. */
+const clockStepMs = 500
+
 export class TokenBucket {
   private available: number
   private lastMs: number | undefined
@@ -40,7 +44,8 @@ export class TokenBucket {
   private refill(nowMs: number): void {
     if (this.lastMs === undefined) this.lastMs = nowMs
     const elapsedMs = nowMs - this.lastMs
-    this.lastMs = nowMs
+    // Callers that share a bucket read the clock at slightly different times, and no time may count twice.
+    if (elapsedMs > 0 || elapsedMs < -clockStepMs) this.lastMs = nowMs
     if (elapsedMs > 0) this.available = Math.min(this.burst, this.available + (elapsedMs * this.ratePerSecond) / 1000)
   }
 }
