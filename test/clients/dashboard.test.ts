@@ -19,7 +19,7 @@ const adminToken = "of the tests"
 
 /** Every place of the menu, and one thing behind those that have some. */
 const paths = [
-  ...["", "changes", "nodes", "topics", "topics/orders", "schemas", "schemas/<b>", "access", "tenants", "settings"],
+  ...["", "changes", "nodes", "topics", "topics/orders", "schemas", "schemas/<b>", "access", "tenants", "usage", "settings"],
   ...["clients", "clients/=1+1", "messages", "try", "kafka-clients", "groups", "groups/reports"],
   ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"],
   ...["rules", "rules/hot", "connectors", "connectors/hook", "mirrors", "mirrors/old"]

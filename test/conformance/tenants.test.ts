@@ -77,8 +77,7 @@ describe.skipIf(isStandIn)("tenants", () => {
     expect(await connack(broker, 4, { ...ofShop, username: "shpo:ann" })).toBe(5)
   })
 
-  // Each shard group applies the quota separately.
-  it.runIf(!isSpread)("a tenant's quota bounds its clients and nobody else's", async () => {
+  it("a tenant's quota bounds its clients and nobody else's", async () => {
     await api(broker, "PUT", "/tenants/small", { connectionsMax: 2 })
     await api(broker, "PUT", "/users/ann?tenant=small", { password: "x" })
     const ofSmall = { username: "small:ann", password: "x" }

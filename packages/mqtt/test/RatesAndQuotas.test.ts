@@ -75,25 +75,40 @@ describe("a publisher that is faster than storage", () => {
 })
 
 describe("a tenant over its rate", () => {
-  it("has each of its clients that publish slowed", async () => {
+  const pass = async (world: MqttWorld, ms: number) => {
+    for (let left = ms; left > 0; left -= 50) {
+      world.advance(50)
+      // A released message continues in the next turn of the event loop.
+      await new Promise(setImmediate)
+      await new Promise(setImmediate)
+      world.settle()
+    }
+  }
+
+  it("has its publishes wait in turn, and serves a client that publishes nothing", async () => {
     const world = await MqttWorld.make({ mqtt: { tenantRate: rate(10) } })
-    const clients = ["a", "b", "c"].map((name) => world.connect(name))
-    for (let index = 0; index < 5; index++) for (const client of clients.slice(0, 2)) client.publish("t", "x")
-    expect(clients.map(({ connection }) => connection.paused)).toEqual([0, 0, 0])
-    for (const client of clients.slice(0, 2)) client.publish("t", "x")
-    expect(clients.map(({ connection }) => connection.paused)).toEqual([pauseFor.rate, pauseFor.rate, 0])
+    const [loud, quiet] = [world.connect("loud"), world.connect("quiet")]
+    const { counts } = world.tenant.account
+    for (let index = 0; index < 30; index++) loud.publish("t", "x")
+    expect(counts.messagesIn).toBe(10)
+    expect(quiet.ask({ cmd: "pingreq" })).toMatchObject([{ cmd: "pingresp" }])
+    expect(quiet.connection.paused).toBe(0)
+    await pass(world, 1000)
+    expect(counts.messagesIn).toBe(20)
   })
 
-  it("follows its quota when that changes", async () => {
-    const limiter = new RateLimiter({})
+  it("keeps a waiting client alive, and lets it go on when the limit is removed", async () => {
+    const limiter = new RateLimiter({ bytesPerSecond: 1 })
     const world = await MqttWorld.make({ quotas: { quota: () => ({}), rate: () => limiter } })
-    const client = world.connect("a")
-    for (let index = 0; index < 50; index++) client.publish("t", "x")
-    expect(client.connection.paused).toBe(0)
-    limiter.configure({ messagesPerSecond: 1 })
-    client.publish("t", "x")
-    client.publish("t", "x")
-    expect(client.connection.paused).toBe(pauseFor.rate)
+    const client = world.connect("a", { keepalive: 3 })
+    for (let index = 0; index < 3; index++) client.publish("t", "x".repeat(100))
+    await pass(world, 1500)
+    client.machine.onIdle()
+    expect([client.closed, world.tenant.account.counts.messagesIn]).toEqual([false, 1])
+    expect(client.take()).toMatchObject([{ cmd: "pingresp" }])
+    limiter.configure({})
+    await pass(world, 300)
+    expect(world.tenant.account.counts.messagesIn).toBe(3)
   })
 })
 
@@ -112,6 +127,15 @@ describe("a tenant's quota", () => {
     expect(world.connect("b").connack).toMatchObject({ reasonCode: 0 })
     expect(second.closed).toBe(true)
     expect(world.tenant.registry.connectedCount).toBe(2)
+  })
+
+  it("drops a message of MQTT 3 that is too large, so that the client does not send it again", async () => {
+    const world = await make({ messageBytesMax: 3 })
+    const [reader, writer] = [world.connect("reader"), world.connect("writer", { version: 4 })]
+    reader.subscribe("t")
+    const publish = { cmd: "publish", topic: "t", payload: "1234", qos: 1, messageId: 1, dup: false, retain: false } as const
+    expect(writer.ask(publish)).toMatchObject([{ cmd: "puback" }])
+    expect([reader.take(), writer.closed]).toEqual([[], false])
   })
 
   it("bounds its subscriptions", async () => {

@@ -36,6 +36,8 @@ export const PutTenantBody = Schema.Struct({
   subscriptionsMax: limit,
   publishMessagesPerSecondMax: limit,
   publishBytesPerSecondMax: limit,
+  storedBytesMax: limit,
+  messageBytesMax: limit,
   defaultQueueType
 })
 export type PutTenantBody = typeof PutTenantBody.Type

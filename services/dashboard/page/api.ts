@@ -52,7 +52,7 @@ export class Refused extends Error {
 
 export type Query = Readonly<Record<string, string | number | undefined>>
 
-const withoutTenant = new Set(["status", "history", "changes", "cluster", "alarms", "config", "tenants", "sign-in"])
+const withoutTenant = new Set(["status", "history", "changes", "cluster", "alarms", "config", "tenants", "usage", "sign-in"])
 
 /** Below `/api/v1`: each part is escaped, and the tenant of the page is named unless the query names one. */
 export const addressOf = (path: ReadonlyArray<string>, query: Query = {}): string => {

@@ -20,6 +20,7 @@ import { Nodes } from "./node/Nodes.js"
 import { Overview } from "./node/Overview.js"
 import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
+import { TenantUsage } from "./node/TenantUsage.js"
 import { RouteExplorer } from "./routing/RouteExplorer.js"
 import { Mirrors } from "./stored/Mirrors.js"
 import { Connectors } from "./rules/Connectors.js"
@@ -63,6 +64,7 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "mirrors", title: "Mirrors", page: Mirrors, changes: "administrator" },
       { path: "access", title: "Access", page: Access, changes: "administrator" },
       { path: "tenants", title: "Tenants", page: Tenants, changes: "administrator", isOfCluster: true },
+      { path: "usage", title: "Usage", page: TenantUsage },
       { path: "settings", title: "Settings", page: Settings, changes: "administrator", isOfCluster: true }
     ]
   },

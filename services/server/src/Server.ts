@@ -72,6 +72,7 @@ import { SharedStores } from "@effectmq/cluster/sharedStores/SharedStores"
 import * as StorageAlarms from "./alarms/StorageAlarms.js"
 import * as StorageAndMetadata from "./cluster/StorageAndMetadata.js"
 import * as StorageFault from "./storage/StorageFault.js"
+import * as ClusterUsage from "@effectmq/admin/usage/ClusterUsage"
 import * as TenantRemoval from "@effectmq/admin/access/TenantRemoval"
 
 const adminTls = (settings: Settings): AdminServer.AdminTls | undefined => {
@@ -204,6 +205,7 @@ const roles = (
       ])
     ),
     Layer.provideMerge(afterTurn(Layer.provideMerge(Rules.layer, NodePublisher.layer))),
+    Layer.provideMerge(ClusterUsage.layer(settings["node.id"])),
     Layer.provideMerge(
       afterTurn(Layer.unwrap(Effect.map(GivenTime, (time) => Messaging.layer(live.map(messagingOptions), time))))
     ),

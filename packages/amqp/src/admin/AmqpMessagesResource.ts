@@ -1,6 +1,9 @@
 /**
  * `/amqp/publish` and `/amqp/queues/:name/get`. Beside the role, a caller who is a user needs the rights that its AMQP client would need.
  */
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
+import { sharedAccounts } from "@effectmq/security/TenantQuotas"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
@@ -83,6 +86,23 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
     return withoutMqttOrigin(message)
   })
 
+/** Counts the message for its tenant, and waits for the tenant's rate. */
+const withinQuotas = Effect.fnUntraced(function* (tenant: string, { bodySize, persistent }: AmqpMessage) {
+  const account = (yield* sharedAccounts)?.of(tenant)
+  if (account === undefined) return
+  const tooLarge = account.sizeRefusal(bodySize)
+  if (tooLarge !== undefined) return yield* badRequest(tooLarge)
+  const noRoom = account.storageRefusal(persistent ? bodySize : 0)
+  if (noRoom !== undefined) return yield* unavailable(noRoom)
+  const waitMs = account.reserve(systemTime.nowMs(), bodySize)
+  if (waitMs > 0) {
+    yield* Effect.callback<void>((resume, signal) =>
+      waitForRate({ rate: account.rate, time: systemTime, waitMs, isOver: () => signal.aborted }, () => resume(Effect.void))
+    )
+  }
+  account.received(1, bodySize)
+})
+
 const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const given = yield* request.body({ bytesMax: publishBytesMax, hasBigInts: true })
   const { context, host, rights, tenantId, user } = yield* access
@@ -99,6 +119,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   if (user !== undefined && userId !== user && !(principal && mayImpersonate((yield* Metadata).image(), principal))) {
     return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)
   }
+  yield* withinQuotas(tenantId, original)
   const passed = passOwn(own)
   const store = passed?.refusal?.divert
   if (passed?.refusal !== undefined && store === undefined) {

@@ -213,6 +213,7 @@ export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
 
   deliver(deliver: DeliverWriter, message: AmqpMessage, channelId: number, tag: number, redelivered: boolean): void {
     this.context.counters.delivered++
+    this.opened?.account?.sent(1, message.bodySize)
     deliver.write(this.output, message.exchange, message.routingKey, tag, redelivered)
     writeContent(this.output, as091(message), channelId, this.frameMax)
     this.flushSoon()

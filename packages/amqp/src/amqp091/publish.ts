@@ -81,9 +81,11 @@ export const publish = (
   }
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
-  const wait = head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined
+  const wait = connection.intake.waitBeforeFirstPublish() ?? (head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined)
   if (wait !== undefined) return publishAfterWait(channel, head, given, header, pipeline, wait)
   if (pipeline?.mayWait === true) return publishWhenDecided(channel, head, given, header, pipeline)
+  const overQuota = connection.intake.admitPublish(given.bodySize, given.persistent)
+  if (overQuota !== undefined) throw new AmqpError("preconditionFailed", overQuota, "basic.publish")
   const { counters } = connection.context
   counters.published++
   counters.publishedBytes += given.bodyEnd - given.bodyStart

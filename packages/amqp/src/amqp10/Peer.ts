@@ -21,7 +21,7 @@ export interface Amqp10Context extends ConnectionContext {
 export const nodeNameOf = ({ options }: ConnectionContext): string => options.nodeName ?? "effectmq"
 
 export interface Peer extends TransactionConnection {
-  readonly intake: Pick<Intake, "awaitInterceptor" | "isStopping" | "later">
+  readonly intake: Pick<Intake, "admitPublish" | "waitBeforeFirstPublish" | "awaitInterceptor" | "isStopping" | "later">
   readonly output: Connection
   readonly context: Amqp10Context
   /** The largest frame that the client takes. */

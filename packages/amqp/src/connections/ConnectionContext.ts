@@ -1,6 +1,7 @@
 /**
  * What a connection needs of the server around it.
  */
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 import type { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import type { ConnectionChanges } from "./ConnectionChanges.js"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
@@ -74,6 +75,7 @@ export interface OpenedHost {
   readonly rights: NameRights
   /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
+  readonly account?: TenantAccount | undefined
   readonly tenant?: string
   /** Absent: its bindings do not depend on its rights. */
   readonly binder?: Binder | undefined

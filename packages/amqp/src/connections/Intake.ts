@@ -4,6 +4,8 @@
  *
  * Invariant: while there is any reason to wait, the socket is paused and the splitter stops after the frame at hand.
  */
+import type { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
 import type { Connection } from "@effectmq/network/connections/Connection"
 import { type ConnectionBudget, yieldUntil } from "@effectmq/network/budgets/ConnectionBudget"
 import { containFault } from "@effectmq/network/clients/containFault"
@@ -56,6 +58,7 @@ export class Intake {
   isPipelineIdle = false
   private reasons = 0
   private isStopped = false
+  private hasPublished = false
   /** The link to a node with an alarm, which it has published to. */
   private alarmed: WritePressure | undefined = undefined
   /** The server is stopping, and would drop the frames behind a publish that waits for long. */
@@ -85,7 +88,7 @@ export class Intake {
     const { changes, counters, pressure } = owner.context
     changes.catchUp(owner)
     if (this.isHostCatchingUp) return this.holdForHost(chunk)
-    const { published, publishedBytes } = counters
+    const { published } = counters
     const load = owner.opened?.host.topicsLoad
     const givenBefore = load?.givenCount
     owner.receivedAtMs = owner.context.nowMs()
@@ -105,7 +108,6 @@ export class Intake {
     const high = pressure.takeHigh()
     // Consumers go on: their acknowledgements make room.
     if (counters.published === published) return
-    this.limitRate(counters.published - published, counters.publishedBytes - publishedBytes)
     const alarmed = pressure.takeAlarmed()
     if (alarmed !== undefined && this.alarmed === undefined) this.waitForAlarm(alarmed)
     if (high === undefined) return
@@ -222,11 +224,40 @@ export class Intake {
     })
   }
 
-  private limitRate(messages: number, bytes: number): void {
-    const { context, opened, receivedAtMs } = this.owner
-    const waitMs = opened?.rate === undefined || opened.rate.unlimited ? 0 : opened.rate.take(receivedAtMs, messages, bytes)
-    if (waitMs === 0) return
+  /** A publisher must not escape its pause by connecting again, so its first message waits while the tenant is over its rate. */
+  waitBeforeFirstPublish(): Promise<undefined> | undefined {
+    if (this.hasPublished) return undefined
+    this.hasPublished = true
+    const rate = this.owner.opened?.account?.rate
+    const waitMs = rate?.take(this.owner.receivedAtMs, 0, 0) ?? 0
+    return rate === undefined || waitMs === 0 || this.isStopping ? undefined : this.waitAsPromise(rate, waitMs)
+  }
+
+  private waitAsPromise(rate: RateLimiter, waitMs: number): Promise<undefined> {
+    return new Promise((resolve) => this.wait(rate, waitMs, () => resolve(undefined)))
+  }
+
+  /** Counts a message, and holds back the frames behind it if it exceeds a rate. Returns the reason if a quota refuses it. */
+  admitPublish(bodyBytes: number, isPersistent: boolean): string | undefined {
+    const { opened, receivedAtMs } = this.owner
+    if (opened === undefined) return undefined
+    const { account, rate } = opened
+    const refusal = account?.sizeRefusal(bodyBytes) ?? account?.storageRefusal(isPersistent ? bodyBytes : 0)
+    if (refusal !== undefined) return refusal
+    account?.received(1, bodyBytes)
+    if (rate === undefined || rate.unlimited) return undefined
+    const waitMs = rate.take(receivedAtMs, 1, bodyBytes)
+    if (waitMs > 0 && !this.isStopping) this.pauseForRate(rate, waitMs, account)
+    return undefined
+  }
+
+  private pauseForRate(rate: RateLimiter, waitMs: number, account: OpenedHost["account"]): void {
+    if (account !== undefined) account.counts.throttledPublishes++
     this.pause(waitsFor.rate)
-    context.after(waitMs, () => this.resume(waitsFor.rate))
+    this.wait(rate, waitMs, () => this.resume(waitsFor.rate))
+  }
+
+  private wait(rate: RateLimiter, waitMs: number, done: () => void): void {
+    waitForRate({ rate, time: this.owner.context, waitMs, isOver: () => this.isStopping || this.owner.isClosed }, done)
   }
 }

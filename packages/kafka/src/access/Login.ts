@@ -134,13 +134,15 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
         )
       )
 
-    const connect = (session: Session, principal: Principal, certificate: string | undefined): ClientLogin | LoginRefused => {
+    const connect = (session: Session, principal: Principal, certificate: string | undefined, isGranted: boolean | undefined): ClientLogin | LoginRefused => {
       const { clientId, connection } = session
       const known = admitted.get(session)
       if (known !== undefined) return known.renew(principal) ?? known
       const onExpired = () => connection.close("closed-by-broker")
-      return login.connect({ principal, clientId, address: connection.remoteAddress, certificate }, { onExpired })
+      return login.connect({ principal, clientId, address: connection.remoteAddress, certificate }, { isGranted, onExpired })
     }
+
+    const claim = (session: Session, { tenant }: Principal) => (admitted.has(session) ? Effect.undefined : login.claimConnection(tenant))
 
     const denialsOf = ({ clientId, connection }: Session, { tenant, user: by }: Principal): Client["auditDenial"] =>
       trail &&
@@ -148,8 +150,8 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
         trail.record("access", { kind: "denied", tenant, by, clientId, address: connection.remoteAddress, action, target }))
 
     const admit = (session: Session, principal: Principal, certificate?: string): ReturnType<LoginService["admit"]> =>
-      Effect.flatMap(openTenant(principal.tenant), ([tenantTopics, tenantGroups]) => {
-        const connected = connect(session, principal, certificate)
+      Effect.flatMap(Effect.zip(openTenant(principal.tenant), claim(session, principal)), ([[tenantTopics, tenantGroups], isGranted]) => {
+        const connected = connect(session, principal, certificate, isGranted)
         if (connected instanceof LoginRefused) return Effect.fail(connected)
         admitted.set(session, connected)
         session.sasl = undefined
@@ -157,6 +159,7 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
           principal,
           permissions: connected.permissions,
           rate: connected.rate,
+          account: connected.account,
           takeBytes: byteRates.of(principal),
           recordRules: () => messaging.recordRules(),
           pipeline,

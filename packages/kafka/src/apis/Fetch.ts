@@ -269,7 +269,9 @@ const poll = Effect.fnUntraced(function* (
     if (isOverQuota(call)) return throttled(set, call, isFull)
     const leftMs = deadlineMs - performance.now()
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
-      sent.value += recordsIn(collected)
+      const recordCount = recordsIn(collected)
+      call.client.account?.sent(recordCount, collected.sizeBytes)
+      sent.value += recordCount
       sentBytes.value += collected.sizeBytes
       traceFetch(call, collected)
       const throttleTimeMs = throttleReading(call, collected.sizeBytes)

@@ -150,6 +150,7 @@ export const shareFetch = api(
             answers.set(key, { ...nothingFor(place), records: result.batches, acquiredRecords })
             sizeBytes += result.sizeBytes
             sent.value += result.count
+            call.client.account?.sent(result.count, result.sizeBytes)
           } else answers.set(key, { ...nothingFor(place), ...logged(call, table, result) })
           return placeUnits
         })

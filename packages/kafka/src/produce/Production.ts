@@ -1,6 +1,7 @@
 /**
  * One Produce request on its way to storage: it admits each batch, appends or forwards it, and collects the outcomes for the response.
  */
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -68,6 +69,8 @@ export const acksNone = 0
 const acksLeader = 1
 const acksAll = -1
 
+const announcedThrottleMsMax = 5000
+
 /** Work units of a batch, beside those of its bytes and records. */
 const batchUnits = 32
 
@@ -127,9 +130,19 @@ export class Production {
 
   begin(): PendingAnswer<ProduceResponse> {
     this.answer.isBlocking = true
-    if (this.enlistment === undefined) this.proceed()
-    else this.enlist(this.enlistment)
+    const { client, session } = this.call
+    // A producer must not escape its throttle by connecting again.
+    const rate = session.hasProduced ? undefined : client.account?.rate
+    session.hasProduced = true
+    const waitMs = rate?.take(systemTime.nowMs(), 0, 0) ?? 0
+    if (rate === undefined || waitMs === 0) this.start()
+    else waitForRate({ rate, time: systemTime, waitMs, isOver: () => this.isCancelled }, () => this.start())
     return this.answer
+  }
+
+  private start(): void {
+    if (this.enlistment === undefined || this.isCancelled) this.proceed()
+    else this.enlist(this.enlistment)
   }
 
   private enlist(enlistment: Enlistment): void {
@@ -188,8 +201,13 @@ export class Production {
     this.received.value += this.recordCount
     if (this.recordCount === 0) return
     const byRate = client.rate?.unlimited === false ? client.rate.take(systemTime.nowMs(), this.recordCount, this.bytes) : 0
-    this.throttleTimeMs = Math.ceil(Math.max(byRate, client.takeBytes("producer_byte_rate", this.call.clientId, this.bytes)))
-    if (this.throttleTimeMs > 0) session.restFor(this.throttleTimeMs)
+    const byQuota = Math.ceil(client.takeBytes("producer_byte_rate", this.call.clientId, this.bytes))
+    client.account?.received(this.recordCount, this.bytes)
+    if (byRate > 0 && client.account !== undefined) client.account.counts.throttledPublishes += this.recordCount
+    // Clients pause by themselves for this time, and would not notice that the limit is raised.
+    this.throttleTimeMs = Math.max(Math.min(byRate, announcedThrottleMsMax), byQuota)
+    if (byRate > 0) session.restFor(byRate, client.rate)
+    if (byQuota > 0) session.restFor(byQuota)
   }
 
   /** The open partition, or the code of the refusal. */
@@ -228,6 +246,11 @@ export class Production {
     // A repeated batch takes no space, and its producer must learn that it is stored.
     if (partition !== undefined && isAtReserve(partition.shard) && this.isNext(partition, attempt)) {
       this.refuse(attempt, storageErrorCode(reserveReached), reserveReached.message)
+      return true
+    }
+    const noRoom = partition === undefined || this.isNext(partition, attempt) ? this.call.client.account?.storageRefusal(records.length) : undefined
+    if (noRoom !== undefined) {
+      this.refuse(attempt, ErrorCode.policyViolation, noRoom)
       return true
     }
     const isStored = () => {
@@ -295,8 +318,10 @@ export class Production {
     session.budget.charge(records.length >> 10)
     const forwarder = this.forwarderOf(attempt)
     const isLed = partition !== undefined && !partition.isClosed
-    if (forwarder && topic && verdict === passed && (!isLed || forwarder.isForwarding(topic, outcome.index)))
+    if (forwarder && topic && verdict === passed && (!isLed || forwarder.isForwarding(topic, outcome.index))) {
+      this.count(given, records)
       return this.forward(forwarder, topic, records, passed, attempt)
+    }
     if (!isLed) return this.refuse(attempt, ErrorCode.notLeaderOrFollower)
     if (verdict !== undefined && !(verdict instanceof PassedBatch)) {
       outcome.recordErrors = (verdict.recordIndexes ?? []).slice(0, this.recordErrorsLeft).map((batchIndex) => ({ batchIndex }))
@@ -318,8 +343,7 @@ export class Production {
       })
     }
     const logAppendTimeMs = batchHasAppendTime(records) ? batchMaxTimestampMs(records) : -1
-    this.recordCount += batchRecordCount(records)
-    this.bytes += records.length
+    this.count(given, records)
     this.left++
     setPartitionLeaderEpoch(records, partition.batchEpoch)
     passed?.appending()
@@ -351,6 +375,13 @@ export class Production {
     if (isBehind()) session.restWhile(isBehind)
   }
 
+  /** The stored batch lacks the records that are delayed or diverted, and those count too. */
+  private count(given: Buffer, stored: Buffer): void {
+    const batch = isMessageSet(given, this.call.version) ? stored : given
+    this.recordCount += batchRecordCount(batch)
+    this.bytes += batch.length
+  }
+
   private forward(
     forwarder: BatchForwarder,
     topic: Topic,
@@ -358,8 +389,6 @@ export class Production {
     passed: PassedBatch | undefined,
     attempt: Attempt
   ): void {
-    this.recordCount += batchRecordCount(records)
-    this.bytes += records.length
     this.left++
     forwarder.forward(topic, attempt.outcome.index, records, (error, baseOffset) => {
       if (error !== undefined) this.refuse(attempt, storageErrorCode(error), error.message)

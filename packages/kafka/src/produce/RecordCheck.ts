@@ -4,6 +4,7 @@
  *
  * Every produced record passes here, so it reads the bytes in place and makes no object.
  */
+import { messageTooLarge } from "@effectmq/security/accounts/core/TenantAccount"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { streamTopicOf } from "@effectmq/messaging/topics/core/StreamTopic"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
@@ -20,6 +21,8 @@ import { limits } from "../limits.js"
 export const delayHeader = "effectmq-delay-ms"
 
 const noTimestamp = -1
+/** No batch is this large, and V8 needs no object for the number. */
+const anyValueBytesMax = 2 ** 30 - 1
 
 const denied = {
   errorCode: ErrorCode.topicAuthorizationFailed,
@@ -30,8 +33,9 @@ const mistimed = {
   message: "a record's timestamp is outside the range that the topic allows"
 }
 const keyless = { errorCode: ErrorCode.invalidRecord, message: "a record of a compacted topic needs a key" }
+const oversized = { errorCode: ErrorCode.messageTooLarge, message: "a record is too large for its tenant" }
 /** The first that any record has is that of the batch. */
-const problems: ReadonlyArray<BatchProblem> = [denied, mistimed, keyless]
+const problems: ReadonlyArray<BatchProblem> = [denied, oversized, mistimed, keyless]
 
 /**
  * Reads a varint of up to three bytes. The lowest two bits of the result are its size, and the others its value. The size is 0 for any other.
@@ -56,6 +60,7 @@ export class RecordCheck {
   private index = 0
   private rank = problems.length
   private readonly recordIndexes: Array<number> = []
+  private readonly valueBytesMax: number
 
   constructor(
     private readonly batch: Buffer,
@@ -64,10 +69,15 @@ export class RecordCheck {
     private readonly topic: Topic,
     private readonly client: Client,
     private readonly nowMs: number
-  ) {}
+  ) {
+    this.valueBytesMax = client.account?.quota().messageBytesMax ?? anyValueBytesMax
+  }
 
   get problem(): BatchProblem | undefined {
-    return this.rank === problems.length ? undefined : { ...problems[this.rank], recordIndexes: this.recordIndexes }
+    if (this.rank === problems.length) return undefined
+    const problem = problems[this.rank]
+    const message = problem === oversized ? messageTooLarge(this.valueBytesMax) : problem.message
+    return { ...problem, message, recordIndexes: this.recordIndexes }
   }
 
   /** Checks about so many more bytes; true when all are checked. Throws `BytesError` where the records cannot be read. */
@@ -92,12 +102,13 @@ export class RecordCheck {
       if (this.varint() !== this.index) throw new BytesError(`record ${this.index} has a wrong offset`)
       const keySize = this.skipBytes()
       const keyEnd = this.at
-      this.skipBytes()
+      const valueSize = this.skipBytes()
       const headerCount = this.varint()
       if (headerCount !== 0) this.skipHeaders(headerCount)
       if (this.at !== end) throw new BytesError(`record ${this.index} has a wrong length`)
       if (timestampMs > maxTimestampMs) maxTimestampMs = timestampMs
       if (mqttFilter !== undefined && !this.mayPublish(mqttFilter, keySize, keyEnd)) this.refuse(denied)
+      else if (valueSize > this.valueBytesMax && this.client.account?.sizeRefusal(valueSize) !== undefined) this.refuse(oversized)
       else if (needsKeys && keySize < 0) this.refuse(keyless)
       else if ((timestampMs > latestMs || timestampMs < earliestMs) && timestampMs !== noTimestamp && !hasAppendTime) {
         this.refuse(mistimed)
@@ -118,7 +129,7 @@ export class RecordCheck {
     earliestMs: number,
     latestMs: number
   ): void {
-    const { bytes } = this
+    const { bytes, valueBytesMax } = this
     let { at, index, maxTimestampMs } = this
     for (; index < count && at < stop; index++) {
       const length = shortVarint(bytes, at)
@@ -129,7 +140,7 @@ export class RecordCheck {
       const key = shortVarint(bytes, (next += offset & 3))
       const value = shortVarint(bytes, (next += (key & 3) + Math.max(key >> 2, 0)))
       next += (value & 3) + Math.max(value >> 2, 0)
-      if (length === 0 || time === 0 || offset === 0 || key === 0 || value === 0) break
+      if (length === 0 || time === 0 || offset === 0 || key === 0 || value === 0 || value >> 2 > valueBytesMax) break
       if (offset >> 2 !== index || key >> 2 < keySizeMin || value >> 2 < -1 || next + 1 !== end || bytes[next] !== 0) break
       const timestampMs = baseMs + (time >> 2)
       if (timestampMs > latestMs || timestampMs < earliestMs) break

@@ -1,6 +1,8 @@
 /**
  * What a connection is to its requests: where it comes from and, once it has shown that, whose it is.
  */
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
 import type { Coordinators } from "../groups/Coordinators.js"
 import type { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -25,6 +27,7 @@ export interface Client {
   readonly permissions: Permissions
   /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
+  readonly account?: TenantAccount | undefined
   /** By which its records on bound topics reach subscribers. */
   readonly recordRules: () => PublishRules
   readonly pipeline?: Pipeline | undefined
@@ -85,7 +88,10 @@ export class Session {
 
   readonly sinceMs = systemTime.nowMs()
 
+  hasProduced = false
+
   private waitsForStorage = false
+  private restCount = 0
 
   readonly budget: ConnectionBudget
   /** The connection is gone; records may still wait. */
@@ -104,10 +110,13 @@ export class Session {
     return this.isClosed || this.budget.memory.take(bytes)
   }
 
-  /** Nothing is read from the client for so long. */
-  restFor(waitMs: number): void {
+  /** Nothing is read from the client for so long, or until the limits of `rate` change. Of several rests, the longest counts. */
+  restFor(waitMs: number, rate: Pick<RateLimiter, "revision"> = { revision: 0 }): void {
+    this.restCount++
     this.connection.pause(pausedByRate)
-    systemTime.after(waitMs, () => this.connection.resume(pausedByRate))
+    waitForRate({ rate, time: systemTime, waitMs, isOver: () => this.isClosed }, () => {
+      if (--this.restCount === 0) this.connection.resume(pausedByRate)
+    })
   }
 
   /** Nothing is read from the client as long as storage is behind. */

@@ -1,6 +1,8 @@
 /**
  * The `BrokerPublisher` of a node. `layer` stands below the protocols and `started` above them.
  */
+import { sharedAccounts } from "@effectmq/security/TenantQuotas"
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { isSourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -25,6 +27,7 @@ import {
 } from "./BrokerPublisher.js"
 import { payloadBytesMax } from "../limits/payloadBytesMax.js"
 import { makeExchangeRoute } from "./ExchangeRoute.js"
+import { PacedPublishes } from "./PacedPublishes.js"
 import { TopicWriters } from "./TopicWriters.js"
 import { Message } from "../messages/Message.js"
 import { propertiesOfHeaders } from "../messages/MessageHeaders.js"
@@ -38,7 +41,8 @@ import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { TopicPartitions } from "@effectmq/topics/TopicPartitions"
 
 type MqttDestination = Extract<Destination, { readonly to: "mqtt" }>
-type Queued = readonly [Sender, Destination, Content, PublishDone]
+/** A message without an account is exempt from its tenant's quotas. */
+type Queued = readonly [Sender, Destination, Content, PublishDone, account?: TenantAccount | undefined]
 
 const empty = Buffer.alloc(0)
 /** Messages routed in one turn of the event loop. */
@@ -62,7 +66,7 @@ class Outcome implements Acknowledger {
   }
 }
 
-const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, content, done]: Queued): void => {
+const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, content, done, account]: Queued): void => {
   const { expirySeconds, qos = content.isDurable ? 1 : 0, retain = false, topic: destination } = to as MqttDestination
   const { clientId, tenant, user } = sender
   const { headers, payload = empty } = content
@@ -86,6 +90,8 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     message = draft.result()
     message.sourceId = sourceId
   }
+  const noRoom = account && space.storageRefusal(account, message)
+  if (noRoom !== undefined) return done(unavailable(noRoom))
   if (isDurable && message.retain && space.refusesRetained(message))
     return done({ code: "invalid", reason: retainedLimitReached.message })
   space.publish(message, isDurable ? new Outcome(done) : undefined)
@@ -103,12 +109,12 @@ class GroupSpaces implements SpaceHolder {
     private readonly run: (effect: Effect.Effect<void>) => void
   ) {}
 
-  publish([sender, destination, content, given]: Queued): void {
+  publish([sender, destination, content, given, account]: Queued): void {
     const done: PublishDone = (failure) => {
       if (this.open.delete(done)) given(failure)
     }
     this.open.add(done)
-    const queued: Queued = [sender, destination, content, done]
+    const queued: Queued = [sender, destination, content, done, account]
     const { tenant } = sender
     const space = this.spacesByTenant.get(tenant)
     if (Array.isArray(space)) return void space.push(queued)
@@ -164,8 +170,11 @@ const make = Effect.gen(function* () {
   const toExchange = yield* makeExchangeRoute(() => service.exchanges, yield* Authorizer)
 
   const route = (one: Queued): void => {
-    const [sender, destination, content, done] = one
+    const [sender, destination, content, done, account] = one
     if (!service.isStarted) return done(unavailable("the node is starting or stopping"))
+    const isStored = destination.to === "topic" || content.isDurable
+    const noRoom = destination.to === "mqtt" ? undefined : account?.storageRefusal(isStored ? (content.payload?.length ?? 0) : 0)
+    if (noRoom !== undefined) return done(unavailable(noRoom))
     if (destination.to === "topic") return topics.append(sender, destination, content, done)
     if (destination.to === "exchange") return toExchange(sender, destination, content, done)
     const [first] = groups.all()
@@ -179,11 +188,30 @@ const make = Effect.gen(function* () {
     topics.turn++
     for (const one of now) route(one)
   }
+  const enqueue = (one: Queued): void => {
+    if (queued.push(one) === 1) systemTime.afterTick(flush)
+  }
+  const accounts = yield* sharedAccounts
+  const paced = new PacedPublishes(systemTime, enqueue, (): boolean => !service.isStarted)
+  const withinQuotas = (account: TenantAccount, [sender, destination, content, done]: Queued): void => {
+    const sizeBytes = content.payload?.length ?? 0
+    const tooLarge = account.sizeRefusal(sizeBytes)
+    if (tooLarge !== undefined) return systemTime.afterTick(() => done({ code: "invalid", reason: tooLarge }))
+    const counted: PublishDone = (...outcome) => {
+      if (outcome[0] === undefined) account.received(1, sizeBytes)
+      done(...outcome)
+    }
+    if (!paced.add(account, [sender, destination, content, counted, account], sizeBytes))
+      systemTime.afterTick(() => done(unavailable("too many messages wait for the tenant's rate of publishes")))
+  }
   const service: BrokerPublisherService = {
     exchanges: undefined,
     isStarted: false,
     publish: (...one) => {
-      if (queued.push(one) === 1) systemTime.afterTick(flush)
+      const [{ cause, skipsInterceptors, tenant }] = one
+      // A dead letter has been counted once already, and the broker's own state is no usage.
+      if (accounts === undefined || cause === "dead-letter" || skipsInterceptors === true) enqueue(one)
+      else withinQuotas(accounts.of(tenant), one)
     }
   }
   return service

@@ -138,6 +138,7 @@ export class SessionRegistry implements WillOwners {
     session.connectedAtMs = connectedAtMs
     this.timers.clear(session)
     this.connected++
+    this.context.account.connectionsChanged()
   }
 
   /** Its client has authenticated again, with other groups or roles. */
@@ -360,6 +361,7 @@ export class SessionRegistry implements WillOwners {
   private disconnect(session: Session): void {
     session.client = undefined
     this.connected--
+    this.context.account.connectionsChanged()
     this.track(session)
   }
 

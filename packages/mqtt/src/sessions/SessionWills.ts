@@ -5,6 +5,7 @@
  * first. It is not published if the client disconnected normally, came back in time, or was never accepted [MQTT-3.1.2-8], [MQTT-3.1.2-10],
  * [MQTT-3.1.3-9].
  */
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
 import type { Will } from "../codec/Packets.js"
 import { readWillOrigin, type WillOrigin, willOriginOf } from "./core/Origins.js"
 import type { Session } from "./core/Session.js"
@@ -29,6 +30,9 @@ export interface WillOwners {
   reportEnd(clientId: string): void
 }
 
+/** Clients that connect and drop could otherwise add wills faster than the rate lets them go. */
+const waitingForRateMax = 10_000
+
 export class SessionWills {
   /** Wills published since the start. */
   publishedCount = 0
@@ -37,6 +41,7 @@ export class SessionWills {
   readonly pending: PendingWills
   readonly outages: Outages
   private readonly waiting: Array<() => void> = []
+  private waitingForRate = 0
 
   constructor(
     private readonly context: SessionContext<Session>,
@@ -45,6 +50,11 @@ export class SessionWills {
   ) {
     this.pending = new PendingWills(context.space.time, (clientId) => sessions.reportEnd(clientId))
     this.outages = new Outages(sessions.active, (session) => this.cancel(session))
+  }
+
+  /** No client may set a further will. */
+  get isBacklogFull(): boolean {
+    return this.waitingForRate >= waitingForRateMax
   }
 
   /** Must follow every change of a session's will, because another node publishes the will if this one is lost. */
@@ -105,7 +115,16 @@ export class SessionWills {
   private start(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
     this.publishingCount++
     const [waitedMs, arrived] = [this.restore.waitOf(isOverdue), this.pending.add(owner.clientId)]
-    new WillPublication(this.context, owner, will, origin, () => this.finished(), connection, waitedMs, arrived).publish()
+    const publication = new WillPublication(this.context, owner, will, origin, () => this.finished(), connection, waitedMs, arrived)
+    const { account, mayWaitForRate, nowMs, space } = this.context
+    account.received(1, will.payload.length)
+    const waitMs = account.reserve(nowMs(), will.payload.length)
+    if (waitMs === 0 || !mayWaitForRate()) return publication.publish()
+    this.waitingForRate++
+    waitForRate({ rate: account.rate, time: space.time, waitMs, isOver: () => !mayWaitForRate() }, () => {
+      this.waitingForRate--
+      publication.publish()
+    })
   }
 
   /** Ends one unit of the work that `publishingCount` counts. */

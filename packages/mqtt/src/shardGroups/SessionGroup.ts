@@ -92,7 +92,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     group.handover?.onDeparture((begun) => {
       departure = begun
       active.isServing = false
-      active.isDeparting = true
+      active.isDeparting = tenants.isDeparting = true
       return releaseClients({ context, group, messaging, parking, tenants }, begun)
     })
     const awaitArrivals = (gapMsMax: number) =>

@@ -11,7 +11,8 @@ import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { type AuthorizerService, deniesTopic } from "@effectmq/security/Authorizer"
 import { isStillAllowed } from "@effectmq/security/login/isStillAllowed"
-import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
+import type { TenantAccounts } from "@effectmq/security/accounts/TenantAccounts"
+import { accountsOf, fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -48,6 +49,8 @@ export interface OpenTenant extends TenantSessions {
   configure(options: MqttOptions): void
   /** No client is admitted from now on. */
   retire(): void
+  /** Removes its clients from the tenant's account. */
+  uncountClients(): void
   readonly sys: SysTopics
   readonly store: TenantSessionStore
 }
@@ -86,6 +89,10 @@ export class TenantTable {
   /** Of the clients of all tenants. */
   private readonly waiting = { bytes: 0, offlineBytes: 0 }
   private isClosed = false
+  /** The shard group is handing its clients over. */
+  isDeparting = false
+  /** How many callers wait in `willsPublished`. */
+  private willWaiterCount = 0
   private readonly allDisconnected = Latch.makeUnsafe(true)
   /** Called when a session of any tenant begins or ends. */
   onSession: ((tenant: string, clientId: string, exists: boolean) => void) | undefined = undefined
@@ -104,6 +111,7 @@ export class TenantTable {
       const open = this.tenantsByName.get(tenant) as OpenTenant
       this.tenantsByName.delete(tenant)
       open.retire()
+      open.uncountClients()
       this.onRetired?.(open)
     },
     removeShards: (tenant) => this.sessions.remove(tenant)
@@ -114,7 +122,7 @@ export class TenantTable {
     private readonly sessions: SessionStoreService,
     private options: MqttOptions,
     private readonly clocks: TenantClocks,
-    private readonly quotas: TenantQuotasService,
+    private readonly accounts: TenantAccounts,
     private readonly authorizer: AuthorizerService | undefined,
     private readonly mayStay: MayStay | undefined,
     private readonly pipeline: Pipeline
@@ -137,7 +145,7 @@ export class TenantTable {
   ): Effect.Effect<TenantTable> {
     return Effect.map(
       makePipeline,
-      (pipeline) => new TenantTable(messaging, sessions, options, clocks, quotas, authorizer, mayStay, pipeline)
+      (pipeline) => new TenantTable(messaging, sessions, options, clocks, accountsOf(quotas), authorizer, mayStay, pipeline)
     )
   }
 
@@ -211,7 +219,10 @@ export class TenantTable {
 
   /** Removes these tenants from the counts of the process. A server that stops may not call `close`. */
   closeCounts(): void {
-    for (const { counters } of this.tenantsByName.values()) counters.unreleased.close()
+    for (const { counters, uncountClients } of this.tenantsByName.values()) {
+      counters.unreleased.close()
+      uncountClients()
+    }
   }
 
   /** Waits until `close` has disconnected all clients. */
@@ -264,7 +275,8 @@ export class TenantTable {
       const progress = () => this.sum(({ wills }) => wills.publishedCount - wills.publishingCount)
       for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
         if (progress() <= before) return yield* Effect.logWarning("wills could not be published in time")
-    })
+    }),
+    (wait) => Effect.acquireUseRelease(Effect.sync(() => this.willWaiterCount++), () => wait, () => Effect.sync(() => this.willWaiterCount--))
   )
 
   /** Writes the progress of the persistent sessions, and waits for it. */
@@ -319,14 +331,18 @@ export class TenantTable {
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
     return Effect.gen({ self: this }, function* () {
       const space: TenantSpace = yield* this.messaging.borrow(tenant, this.holder)
+      const account = (space.account = this.accounts.of(tenant))
+      const mayWaitForRate = () => !this.isClosed && !this.isDeparting && this.willWaiterCount === 0
       // A quota of subscriptions needs their exact number, so no session may stay dormant.
-      const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined
+      const mayDefer = account.quota().subscriptionsMax === undefined
       const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined)
       const { options, clocks } = this
       const { nowMs } = this.clock
       const slow = new SlowSubscribers(options.slowSubscribers)
       const context: SessionContext<Session> & { options: MqttOptions } = {
         space,
+        account,
+        mayWaitForRate,
         waiting: this.waiting,
         journal: opened.store,
         pipeline: this.pipeline,
@@ -383,15 +399,16 @@ export class TenantTable {
         registry.events = sysIntervalMs === 0 ? noClientEvents : sys
         if (sysIntervalMs === 0) sys.clear()
       }
-      const rate = this.quotas.rate(tenant)
-      const quota = () => this.quotas.quota(tenant)
+      const clients = { connections: () => registry.connectedCount, subscriptions: () => space.routes.subscriptionCount }
+      if (!this.isClosed) account.clientCounts.add(clients)
       let isRetired = false
       const made: OpenTenant = {
         tenant,
         space,
         registry,
-        rate,
-        quota,
+        account,
+        mayWaitForRate,
+        uncountClients: () => void account.clientCounts.delete(clients),
         // A login may have found the tenant just before it was retired.
         isClosed: () => this.isClosed || isRetired,
         counters: context.counters,
@@ -406,7 +423,7 @@ export class TenantTable {
           context.options = now
           slow.configure(now.slowSubscribers)
           tellEvents(now)
-          if (sameData([before.clientRate, before.tenantRate], [now.clientRate, now.tenantRate])) return
+          if (sameData(before.clientRate, now.clientRate)) return
           registry.visitAll(({ client }) => client?.followRate(), undefined, true)
         }
       }

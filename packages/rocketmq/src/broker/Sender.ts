@@ -1,6 +1,7 @@
 /**
  * The way of a sent message, for both protocols: limits, interceptors, then its partition or the held records.
  */
+import { waitForRate } from "@effectmq/security/rates/core/waitForRate"
 import { randomInt } from "node:crypto"
 import type { Consumers } from "../consumers/Consumers.js"
 import { type LogRecord, packRecord } from "@effectmq/topics/LogRecord"
@@ -63,8 +64,17 @@ const ownerOf = ({ clientId, login, user }: Client): RecordOwner | undefined => 
   return user === undefined || superuser ? undefined : { user, clientId, external }
 }
 
+const checkSize = ({ login }: Client, bodyBytes: number): void => {
+  const tooLarge = login.account.sizeRefusal(bodyBytes)
+  if (tooLarge !== undefined) refuse("tooLarge", tooLarge)
+}
+
+/** A producer must not escape its pause by connecting again, so its first message is refused while the tenant is further behind than this. */
+const firstWaitMsMax = 1000
+
 export class Sender {
-  private readonly paused = new WeakSet<Client>()
+  /** How many waits for its rate each client has. A client that has never sent has no entry. */
+  private readonly waitCounts = new WeakMap<Client, number>()
 
   constructor(private readonly parts: SenderParts) {}
 
@@ -105,8 +115,13 @@ export class Sender {
     if (sizeBytes > bodyBytesMax) refuse("tooLarge", `a message or batch has at most ${bodyBytesMax} bytes`)
     if (isHeld && messages.length > 1) refuse("message", "delayed and transactional messages cannot be sent in a batch")
     if (isTransaction && dueMs > nowMs) refuse("message", "a transactional message cannot be delayed")
+    const { account } = client.login
+    for (const { body } of messages) checkSize(client, body.length)
+    const noRoom = account.storageRefusal(sizeBytes)
+    if (noRoom !== undefined) refuse("busy", noRoom)
     this.throttle(client, messages.length, sizeBytes)
     const drafts = this.admit(sending, nowMs, dueMs > nowMs)
+    account.received(messages.length, sizeBytes)
     this.parts.received.value += messages.length
 
     const records: Array<LogRecord> = []
@@ -180,11 +195,13 @@ export class Sender {
   /** A reply passes limits and interceptors as a message to the reply topic. undefined: an interceptor has diverted it. */
   admitReply(client: Client, requestTopic: Topic, message: Message): Effect.Effect<Message | undefined, Refusal> {
     if (message.body.length > bodyBytesMax) refuse("tooLarge", `a message has at most ${bodyBytesMax} bytes`)
+    checkSize(client, message.body.length)
     this.throttle(client, 1, message.body.length)
     const { mqttFilter: _, ...unbound } = requestTopic
     const topic: Topic = { ...unbound, name: replyTopic, cleanup: "delete" }
     const [draft] = this.admit({ client, messages: [message], topic }, agreedNowMs(), false) as [RecordDraft]
     this.parts.received.value++
+    client.login.account.received(1, message.body.length)
     const divert = draft.refusal?.divert
     if (divert === undefined) return Effect.succeed(fromRecord(draft.result()))
     const notStored = () => new Refusal("unavailable", "a diverted message was not stored")
@@ -222,13 +239,22 @@ export class Sender {
 
   private throttle(client: Client, count: number, sizeBytes: number): void {
     const { connection, login } = client
-    const waitMs = login.rate === undefined || login.rate.unlimited ? 0 : login.rate.take(performance.now(), count, sizeBytes)
-    if (waitMs <= 0 || this.paused.has(client)) return
-    this.paused.add(client)
+    const { account, rate } = login
+    if (rate === undefined || rate.unlimited) return
+    const [nowMs, waitCount] = [systemTime.nowMs(), this.waitCounts.get(client)]
+    if (waitCount === undefined && account.rate.take(nowMs, 0, 0) > firstWaitMsMax) {
+      account.counts.refusedPublishes += count
+      refuse("busy", "the tenant is over its rate of publishes")
+    }
+    const waitMs = rate.take(nowMs, count, sizeBytes)
+    this.waitCounts.set(client, (waitCount ?? 0) + (waitMs > 0 ? 1 : 0))
+    if (waitMs === 0) return
+    account.counts.throttledPublishes += count
     connection.pause(ratePause)
-    systemTime.after(waitMs, () => {
-      this.paused.delete(client)
-      connection.resume(ratePause)
+    waitForRate({ rate, time: systemTime, waitMs, isOver: () => client.isClosed }, () => {
+      const left = (this.waitCounts.get(client) ?? 1) - 1
+      this.waitCounts.set(client, left)
+      if (left === 0) connection.resume(ratePause)
     })
   }
 }

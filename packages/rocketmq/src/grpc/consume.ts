@@ -84,6 +84,7 @@ export const ReceiveMessage: Method = (request, exchange) =>
       const times = { storeTimestamp: timeOf(Math.max(0, record.timestampMs)), invisibleDuration: timeOf(leaseMs) }
       const more = { receiptHandle: handleOf(receipt), queueId, queueOffset, deliveryAttempt, ...times }
       isSent &&= exchange.send({ message: toGrpc(name, message, more) })
+      if (isSent) client.login.account.sent(1, message.body.length)
     }
     if (isSent && exchange.send({ deliveryTimestamp: timeOf(agreedNowMs()) })) broker.delivered.value += deliveries.length
     else yield* giveBack

@@ -155,6 +155,7 @@ export const pull = (
     const { partition, topicId } = place
     const retryGroup = groupOfRetryTopic(topic.name)
     const delivery = { topic: request.text("topic"), topicId, partition, storeHost: session.storeHost }
+    let bodyBytes = 0
     const writer = new DeliveryWriter(delivery)
     const topicTag = broker.topics.tagOf(topic)
     const mayFilterOn = filterTurn(subscribed)
@@ -170,12 +171,14 @@ export const pull = (
         if (filter?.(message.properties) === false) continue
         broker.topics.checkRetry(request.client, "subscribe", topic, message)
       }
+      bodyBytes += Math.max(0, cursor.valueEnd - cursor.valueStart)
       writer.write(cursor, locatorOf(retryGroup === group, partition, cursor.offset, topicTag))
     }
     broker.runs.keep(reader, run)
     if (writer.count === 0) return answer(responseCode.noMatch, run.nextOffset)
     session.messageBytes = Math.ceil(writer.sizeBytes / writer.count)
     broker.delivered.value += writer.count
+    request.client.login.account.sent(writer.count, bodyBytes)
     noteAllocated(writer.sizeBytes)
     return answer(responseCode.success, run.nextOffset, writer.finish())
   }

@@ -13,7 +13,9 @@ const limits = [
   ["connectionsMax", "Connections"],
   ["subscriptionsMax", "Subscriptions"],
   ["publishMessagesPerSecondMax", "Messages per second"],
-  ["publishBytesPerSecondMax", "Bytes per second"]
+  ["publishBytesPerSecondMax", "Bytes per second"],
+  ["storedBytesMax", "Stored bytes"],
+  ["messageBytesMax", "Bytes per message"]
 ] as const
 
 const shown = (limit: number | undefined) => (limit === undefined ? "no limit" : number(limit))

@@ -41,6 +41,7 @@ const get = (channel: Channel, queue: Queue, noAck: boolean, isConfirmed = false
         const { exchange, routingKey } = message
         channel.send("basic.get-ok", { deliveryTag, redelivered, exchange, routingKey, messageCount: left })
         connection.context.counters.delivered++
+        connection.opened?.account?.sent(1, message.bodySize)
         connection.sendContent(channel.id, message)
         channel.traceDelivery(message, queue.name, delivery !== undefined)
         // Further gets would pile up messages that the client does not read.

@@ -111,6 +111,7 @@ export abstract class OutgoingLink implements Link {
     this.credit--
     this.deliveryCount = (this.deliveryCount + 1) >>> 0
     this.servedAt = ++session.peer.context.counters.delivered
+    session.peer.opened?.account?.sent(1, message.bodySize)
     const { bodyEnd, bodyStart, bytes } = message
     this.sent(session.transmit(this, head, bytes, bodyStart, bodyEnd, encoder.footer, delivery === undefined), message, delivery)
     return true

@@ -132,13 +132,15 @@ export class PublisherLink extends IncomingLink implements Publisher {
     if (mayHaveCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys())
     const isAnswered = tag !== settledTag && transaction === undefined
     const wait =
-      isAnswered && !peer.intake.isStopping && this.decided === undefined
+      peer.intake.waitBeforeFirstPublish() ?? (isAnswered && !peer.intake.isStopping && this.decided === undefined
         ? awaitSubscribers(client, exchange, message)
-        : undefined
+        : undefined)
     if (wait !== undefined) return this.receiveWhenDecided(wait, bytes, start, end, tag, state)
     const given = this.decided ?? peer.context.pipeline
     const pipeline = given?.mayWait === true ? decide(client, given, exchange, message) : given
     if (pipeline instanceof Promise) return this.receiveWhenDecided(pipeline, bytes, start, end, tag, state)
+    const overQuota = peer.intake.admitPublish(message.bodySize, message.persistent)
+    if (overQuota !== undefined) throw new Amqp10Error("amqp:resource-limit-exceeded", overQuota, "link")
     counters.published++
     counters.publishedBytes += message.bodySize
     const publisher = tag === settledTag ? undefined : this

@@ -40,16 +40,18 @@ export class ClientConnection extends ConnectionMachine {
   /** Sampled deliveries in flight. */
   private tracesByPacketId: Map<number, DeliveryTrace> | undefined = undefined
   isMoving = false
+  /** Also set while a publish waits for its tenant's rate. */
   private awaitsInterceptor = false
 
   /** Whether the client has an answer to every request that was handled. */
   get isAnswered(): boolean {
-    if (this.state !== "connected" || this.hasYielded || this.exchangeBusy) return false
+    if (this.state !== "connected" || this.hasYielded || this.awaitsInterceptor || this.exchangeBusy) return false
     return (this.owed?.owed ?? 0) + this.owedPubcomps === 0 && !awaitsSubscriptionAnswer(this)
   }
 
   get isBehindInterceptor(): boolean {
-    return this.awaitsInterceptor || (this.hasYielded && this.context.pipeline?.mayWait === true)
+    const mayWait = this.context.pipeline?.mayWait === true || this.admission?.tenant.account.rate.unlimited === false
+    return this.awaitsInterceptor || (this.hasYielded && mayWait)
   }
 
   handleWaitingInput(): void {

@@ -31,6 +31,7 @@ import type { SessionOutput } from "../../sessions/core/SessionPorts.js"
 import { InboundAliases, OutboundAliases } from "./TopicAliases.js"
 import { reportConnack } from "./accessEvents.js"
 import { followRate, limitRate, type RateLimited } from "./limitRate.js"
+import { hasWaitedLately, type TenantRateWaits } from "./waitForTenantRate.js"
 import { pauseFor } from "./pauseFor.js"
 import { detailOfClose, endedByReason, needsDetail } from "../endedByReason.js"
 import { withTold } from "../MovedConnection.js"
@@ -97,6 +98,7 @@ export abstract class ConnectionMachine
   rate: RateLimiter | undefined = undefined
   /** Set while the client is not read from because it is over its rate, or its CONNECT is being judged. */
   stopWaiting: (() => void) | undefined = undefined
+  tenantRateWaits: TenantRateWaits | undefined = undefined
   chunkMessages = 0
   congestedShard: RateLimited["congestedShard"] = undefined
   private pausedForAcks = false
@@ -184,7 +186,7 @@ export abstract class ConnectionMachine
   /** One and a half times the keep alive have passed in silence [MQTT-3.1.2-22]. */
   onIdle(): void {
     // It may well have spoken: nobody listened.
-    if (this.stopWaiting !== undefined) return
+    if (this.stopWaiting !== undefined || hasWaitedLately(this)) return
     this.context.counters.keepAliveTimeouts++
     this.end(ReasonCode.keepAliveTimeout, "nothing was received for one and a half times the keep alive", "idle-timeout")
   }
@@ -288,6 +290,7 @@ export abstract class ConnectionMachine
     const { counters } = this.context
     counters.publishesSent++
     counters.publishBytesSent += message.payloadEnd - message.payloadStart
+    this.admission?.tenant.account.sent(1, message.payloadEnd - message.payloadStart)
     this.messagesOut++
     this.bytesOut += message.payloadEnd - message.payloadStart
     if (version !== 5 || (message.expiresAtMs === 0 && subscriptionIds === undefined && this.outboundAliases === undefined)) {

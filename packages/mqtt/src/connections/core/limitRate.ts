@@ -1,5 +1,5 @@
 /**
- * Stops reading from a client for a while if it exceeds its own rate or its tenant's, or if it publishes while storage is behind.
+ * Stops reading from a client for a while if it exceeds its own rate, or if it publishes while storage is behind.
  * The state is in fields of the connection, so that an idle client needs no further object.
  */
 import type { Connection } from "@effectmq/network/connections/Connection"
@@ -44,16 +44,14 @@ const readAfter = (client: RateLimited, waitMs: number): void => {
 export const limitRate = (client: RateLimited, bytes: number): void => {
   const messages = client.chunkMessages
   client.chunkMessages = 0
-  const tenantRate = client.admission?.tenant.rate
   if (messages > 0) client.congestedShard = client.admission?.tenant.space.streams.takeCongested(client.clientId)
   const isCongested = messages > 0 && isStorageBehind(client)
-  if (!isCongested && client.rate === undefined && (tenantRate === undefined || tenantRate.unlimited)) return
+  if (!isCongested && client.rate === undefined) return
   const nowMs = client.context.receivedAtMs
   const own = client.rate === undefined ? 0 : client.rate.take(nowMs, messages, bytes)
-  const tenants = tenantRate === undefined ? 0 : tenantRate.take(nowMs, messages, bytes)
-  const waitMs = Math.max(own, tenants, isCongested ? storageWaitMs : 0)
+  const waitMs = Math.max(own, isCongested ? storageWaitMs : 0)
   if (waitMs === 0 || client.state !== "connected") return
-  if (own > 0 || tenants > 0) client.context.counters.rateLimited++
+  if (own > 0) client.context.counters.rateLimited++
   client.connection.pause(pauseFor.rate)
   // Input that was read before the pause still arrives, and makes the wait longer.
   client.stopWaiting?.()

@@ -1,6 +1,7 @@
 /**
  * What a session needs of the world, and what it gives to it: small interfaces, so that it runs in memory under test.
  */
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -152,6 +153,9 @@ export interface SessionPublisher {
 /** What all sessions (`S`) of a tenant share. */
 export interface SessionContext<S> extends DeliveryContext {
   readonly journal: SessionJournal<S>
+  readonly account: TenantAccount
+  /** False while the shard group waits for wills or is about to leave this node. */
+  mayWaitForRate(): boolean
   /** Paces the CONNACKs and SUBACKs that have waited for a write. */
   readonly answers: Slices
   /** For wills. */

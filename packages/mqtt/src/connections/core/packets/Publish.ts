@@ -24,12 +24,13 @@ import { originOf } from "../../../sessions/core/Origins.js"
 import { reportCheck } from "../accessEvents.js"
 import { endUnchecked } from "../ClientRights.js"
 import { atQos } from "../learnRights.js"
+import { waitForTenantRate } from "../waitForTenantRate.js"
 
 /** The work that remains after a wait. It may have to wait again. */
 export type RemainingWork = () => Promise<RemainingWork> | undefined
 
 /**
- * While an interceptor or an outside service decides, this returns a promise of the remaining work. The caller must handle no other packet
+ * While the tenant's rate, an interceptor or an outside service holds the message, this returns a promise of the remaining work. The caller must handle no other packet
  * before that work.
  */
 export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): Promise<RemainingWork> | undefined => {
@@ -54,8 +55,21 @@ export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish
     machine.protocolError("PUBLISH with RETAIN, which is not supported", ReasonCode.retainNotSupported)
     return
   }
+  const waitMs = (machine.admission as Admission).tenant.account.reserve(context.receivedAtMs, publish.payloadEnd - publish.payloadStart)
+  return waitMs === 0 ? withinRate(machine, publish, topic) : overRate(machine, publish, topic, waitMs)
+}
+
+const overRate = (machine: ConnectionMachine, publish: ParsedPublish, topic: string, waitMs: number) => {
+  const waiting = waitForTenantRate(machine, (machine.admission as Admission).tenant, waitMs)
+  if (waiting === undefined) return withinRate(machine, publish, topic)
+  const kept = publish.copy()
+  return waiting.then((): RemainingWork => () => withinRate(machine, kept, topic))
+}
+
+const withinRate = (machine: ConnectionMachine, publish: ParsedPublish, topic: string): Promise<RemainingWork> | undefined => {
+  const { retain } = publish
   if ((machine.admission as Admission).permissions.learn !== undefined) return judgeByService(machine, publish, topic)
-  const isCached = topic === machine.lastTopic && retain === machine.lastRetain && context.epoch === machine.lastEpoch
+  const isCached = topic === machine.lastTopic && retain === machine.lastRetain && machine.context.epoch === machine.lastEpoch
   if (!isCached) judge(machine, topic, retain)
   return afterJudging(machine, publish, topic, isCached)
 }
@@ -283,6 +297,13 @@ const send = (
   const { lastTarget: target, lastDueMs: dueMs } = machine
   const { qos } = publish
   const message = messageOf(machine, publish, origin)
+  const { account, space } = (machine.admission as Admission).tenant
+  const sizeBytes = publish.payloadEnd - publish.payloadStart
+  const tooLarge = account.sizeRefusal(sizeBytes)
+  if (tooLarge !== undefined) return refuseByQuota(machine, qos, token, tooLarge, true)
+  const noRoom = space.storageRefusal(account, message, dueMs !== undefined)
+  if (noRoom !== undefined) return refuseByQuota(machine, qos, token, noRoom, false)
+  account.received(1, sizeBytes)
   if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
   if (pipeline !== undefined && isIntercepted(machine, pipeline, publish)) pass(machine, pipeline, message, token)
   else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) refuseOverLimit(machine, qos, token)
@@ -336,6 +357,16 @@ const refuseOverLimit = (machine: ConnectionMachine, qos: number, token: number)
   const overLimit = `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)${also}`
   explain(machine, qos, token, isAtReserve ? reserveReached.message : overLimit)
   refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+}
+
+/** A client of MQTT 3 can only be disconnected. It would send a message that is too large again and again, so that one is dropped instead. */
+const refuseByQuota = (machine: ConnectionMachine, qos: number, token: number, reason: string, isFinal: boolean): void => {
+  const { clientId, context, lastTopic: topic, loginTenant } = machine
+  context.log("info", "a quota refused a publish", { clientId, topic, reason }, loginTenant)
+  explain(machine, qos, token, reason)
+  if (qos === 0 || !isFinal || machine.version === 5) return refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+  machine.answers.drop(token)
+  refuse(machine, token, ReasonCode.quotaExceeded)
 }
 
 const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {

@@ -93,8 +93,7 @@ const subscribe = (
   const isNew = !session.isSubscribed(target.text)
   if (isNew && session.subscriptionCount >= context.options.subscriptionsPerClientMax)
     return refuseAtLimit(machine, session, "the client has too many subscriptions: see mqtt.subscriptionsPerClientMax")
-  const { subscriptionsMax } = tenant.quota()
-  if (isNew && subscriptionsMax !== undefined && tenant.space.routes.subscriptionCount >= subscriptionsMax)
+  if (isNew && tenant.account.refusesSubscription())
     return refuseAtLimit(machine, session, "the tenant has too many subscriptions: see its quota subscriptionsMax")
   if (isNew && lacksMemory(session, target.text)) return refuseAtLimit(machine, session, "the memory budget is used up")
   // Somebody else has it to himself.
