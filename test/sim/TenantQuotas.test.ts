@@ -47,7 +47,11 @@ class Shop {
   private clientCount = 0
 
   constructor(nodeCount: number) {
-    this.run = new Run(server, { seed: 1, nodes: range(nodeCount).map(() => ["meta", "journal", "broker"] as const), faults: [] }, [])
+    this.run = new Run(
+      server,
+      { seed: 1, nodes: range(nodeCount).map(() => ["meta", "journal", "broker"] as const), faults: [] },
+      []
+    )
   }
 
   simulate(quota: TenantQuota, test: () => Promise<void>): Promise<void> {
@@ -256,35 +260,39 @@ it("gives back the bytes of a queue and of a persistent session once their messa
   })
 }, 120_000)
 
-it.each([1, 3])("keeps the totals of %i nodes through stops and crashes, and not for a successor", (nodeCount) => {
-  const shop = new Shop(nodeCount)
-  const { nodes } = shop.run
-  const publishEverywhere = async () => {
-    for (const at of nodes.keys()) await codeOf(await shop.mqtt(at), "t", "12345")
-  }
-  const expectTotals = async (rounds: number) => {
-    for (const node of nodes) node.start()
-    await shop.settled()
-    for (const at of nodes.keys())
-      expect(shop.usage(at)).toMatchObject({ messagesIn: rounds * nodeCount, bytesIn: 5 * rounds * nodeCount, connections: 0 })
-  }
-  return shop.simulate({}, async () => {
-    await publishEverywhere()
-    await Promise.all(nodes.map((node) => node.stop()))
-    await expectTotals(1)
+it.each([1, 3])(
+  "keeps the totals of %i nodes through stops and crashes, and not for a successor",
+  (nodeCount) => {
+    const shop = new Shop(nodeCount)
+    const { nodes } = shop.run
+    const publishEverywhere = async () => {
+      for (const at of nodes.keys()) await codeOf(await shop.mqtt(at), "t", "12345")
+    }
+    const expectTotals = async (rounds: number) => {
+      for (const node of nodes) node.start()
+      await shop.settled()
+      for (const at of nodes.keys())
+        expect(shop.usage(at)).toMatchObject({ messagesIn: rounds * nodeCount, bytesIn: 5 * rounds * nodeCount, connections: 0 })
+    }
+    return shop.simulate({}, async () => {
+      await publishEverywhere()
+      await Promise.all(nodes.map((node) => node.stop()))
+      await expectTotals(1)
 
-    await publishEverywhere()
-    for (const node of nodes) await node.stop()
-    await expectTotals(2)
+      await publishEverywhere()
+      for (const node of nodes) await node.stop()
+      await expectTotals(2)
 
-    await publishEverywhere()
-    await shop.sleep(6500)
-    for (const node of nodes) node.kill("lost")
-    await expectTotals(3)
+      await publishEverywhere()
+      await shop.sleep(6500)
+      for (const node of nodes) node.kill("lost")
+      await expectTotals(3)
 
-    await shop.submit("DeleteTenant")
-    await shop.submit("CreateTenant")
-    expect(shop.usage()).toMatchObject({ messagesIn: 0 })
-    await shop.until("the totals are removed", () => Definitions.list(shop.service(Metadata).image(), savedUsage).length === 0)
-  })
-}, 120_000)
+      await shop.submit("DeleteTenant")
+      await shop.submit("CreateTenant")
+      expect(shop.usage()).toMatchObject({ messagesIn: 0 })
+      await shop.until("the totals are removed", () => Definitions.list(shop.service(Metadata).image(), savedUsage).length === 0)
+    })
+  },
+  120_000
+)

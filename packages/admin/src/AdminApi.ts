@@ -71,6 +71,7 @@ import * as TopicsResource from "./topics/TopicsResource.js"
 import * as TraceResource from "./clients/TraceResource.js"
 import * as UsersResource from "./access/UsersResource.js"
 import * as Watches from "./watches/Watches.js"
+import * as UsageResource from "./usage/UsageResource.js"
 import * as WholeChanges from "./http/WholeChanges.js"
 
 const ownHandlers = [
@@ -84,6 +85,7 @@ const ownHandlers = [
   ...CompatibilityResource.handlers,
   ...BackupResource.handlers,
   ...TenantsResource.handlers,
+  ...UsageResource.handlers,
   ...UsersResource.handlers,
   ...FleetResource.handlers,
   ...LoginsResource.handlers,

@@ -51,7 +51,12 @@ export const noGauges: UsageGauges = {
 }
 
 /** The totals that one node has counted. `createdAtMs` tells the tenant from an earlier one of the same name. */
-export const SavedUsage = Schema.Struct({ tenant: Schema.String, createdAtMs: Schema.Int, nodeId: Schema.Int, totals: UsageTotals })
+export const SavedUsage = Schema.Struct({
+  tenant: Schema.String,
+  createdAtMs: Schema.Int,
+  nodeId: Schema.Int,
+  totals: UsageTotals
+})
 export type SavedUsage = typeof SavedUsage.Type
 
 /** In the tenant `default`, so that one command can save many tenants. The numbers of tenants and nodes limit these definitions. */

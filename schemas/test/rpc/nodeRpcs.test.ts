@@ -73,7 +73,10 @@ const samplesByCall: Readonly<
 > = {
   ReportUsage: {
     payloads: [
-      { incarnation: "i", reports: [{ tenant, createdAtMs: 5, gauges: noGauges, totals: noTotals, takenMessages: 2, takenBytes: 9 }] }
+      {
+        incarnation: "i",
+        reports: [{ tenant, createdAtMs: 5, gauges: noGauges, totals: noTotals, takenMessages: 2, takenBytes: 9 }]
+      }
     ],
     results: [true]
   },

@@ -16,7 +16,9 @@ const nameOf = (series: string): string => series.slice(0, series.includes("{") 
 const isOfCluster = (series: string): boolean => series.startsWith("effectmq_tenant_")
 
 const both = (series: string, left: number, right: number, isCounted: boolean): number =>
-  (!isCounted && isLargest(nameOf(series))) || isOfCluster(series) || /[{,]quantile="/.test(series) ? Math.max(left, right) : left + right
+  (!isCounted && isLargest(nameOf(series))) || isOfCluster(series) || /[{,]quantile="/.test(series)
+    ? Math.max(left, right)
+    : left + right
 
 interface Family {
   readonly comments: Array<string>

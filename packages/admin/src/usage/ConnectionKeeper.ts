@@ -70,7 +70,7 @@ export class ConnectionKeeper {
       for (const done of claimants) done(account.connections + account.elsewhere.connections < connectionsMax)
       return
     }
-    const underWay = { claimed: claimants.length, waiting: new Array<Decided>() }
+    const underWay = { claimed: claimants.length, waiting: [] as Decided[] }
     this.claimsByAccount.set(account, underWay)
     ask(keeper, { tenant, connections, wanted: claimants.length, connectionsMax }, (granted) => {
       for (const [index, done] of claimants.entries()) done(granted === undefined ? undefined : index < granted)

@@ -76,6 +76,11 @@ export class OwnGauges {
     if (messagesIn === (before?.messagesIn ?? 0) && (before?.bytesPerSecond ?? 0) + (before?.messagesPerSecond ?? 0) === 0) return
     const perSecond = (added: number) => Math.max(0, Math.round((added * 1000) / Math.max(1, atMs - sinceMs)))
     const messagesPerSecond = perSecond(messagesIn - (before?.messagesIn ?? 0))
-    this.samples.set(account, { messagesIn, bytesIn, messagesPerSecond, bytesPerSecond: perSecond(bytesIn - (before?.bytesIn ?? 0)) })
+    this.samples.set(account, {
+      messagesIn,
+      bytesIn,
+      messagesPerSecond,
+      bytesPerSecond: perSecond(bytesIn - (before?.bytesIn ?? 0))
+    })
   }
 }

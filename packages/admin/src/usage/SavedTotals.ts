@@ -86,7 +86,12 @@ export class SavedTotals {
       const createdAtMs = this.createdAtMs(tenant)
       if (createdAtMs === undefined || !this.isUnsaved(account)) continue
       this.earlierByTenant.getOrInsert(tenant, this.ownSaved(tenant))
-      yield Definitions.put(savedUsage, savedUsageName(tenant, nodeId), { tenant, createdAtMs, nodeId, totals: this.own(account) })
+      yield Definitions.put(savedUsage, savedUsageName(tenant, nodeId), {
+        tenant,
+        createdAtMs,
+        nodeId,
+        totals: this.own(account)
+      })
     }
   }
 

@@ -47,7 +47,14 @@ const reportsPerCallMax = 1000
 /** A client waits this long for a keeper that does not answer. */
 const callTimeoutMs = 1000
 
-export const exchangeUsage = ({ accounts, gauges, metadata, nodes, peers, saved }: ExchangeParts): Effect.Effect<void, never, Scope> =>
+export const exchangeUsage = ({
+  accounts,
+  gauges,
+  metadata,
+  nodes,
+  peers,
+  saved
+}: ExchangeParts): Effect.Effect<void, never, Scope> =>
   Effect.gen(function* () {
     const clients = yield* NodeRpcBrief.peers(UsageRpcs, usageChannel, { callTimeoutMs })
     const incarnation = randomId()

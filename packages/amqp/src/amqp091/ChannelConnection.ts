@@ -34,7 +34,10 @@ export interface PublishingConnection {
   readonly receivedAtMs: number
   readonly rightsEpoch: number
   readonly budget: ConnectionBudget
-  readonly intake: Pick<Intake, "admitPublish" | "waitBeforeFirstPublish" | "awaitInterceptor" | "later" | "pause" | "isPipelineIdle"> & { readonly isStopping?: boolean }
+  readonly intake: Pick<
+    Intake,
+    "admitPublish" | "waitBeforeFirstPublish" | "awaitInterceptor" | "later" | "pause" | "isPipelineIdle"
+  > & { readonly isStopping?: boolean }
   lastTarget: PublishTarget | undefined
   refused(action: "configure" | "write" | "read", what: string): AmqpError
   takeMemory(bytes: number): void

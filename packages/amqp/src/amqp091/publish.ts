@@ -81,7 +81,9 @@ export const publish = (
   }
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
-  const wait = connection.intake.waitBeforeFirstPublish() ?? (head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined)
+  const wait =
+    connection.intake.waitBeforeFirstPublish() ??
+    (head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined)
   if (wait !== undefined) return publishAfterWait(channel, head, given, header, pipeline, wait)
   if (pipeline?.mayWait === true) return publishWhenDecided(channel, head, given, header, pipeline)
   const overQuota = connection.intake.admitPublish(given.bodySize, given.persistent)

@@ -202,13 +202,14 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
         cluster?.change(user, -1, 0)
         return refusal
       }
+      const isGranted = yield* login.claimConnection(tenant)
       if (parts.isStopping() || (cluster !== undefined && (totals === undefined || host.router.gate.isStopped)))
         return refuse({ refused: `vhost '${name}' is down: try again later`, isPassing: true })
       const overLimit = principal.user === undefined ? undefined : users.refusalOf(user, (totals?.connections ?? 1) - 1)
       if (overLimit !== undefined) return refuse({ refused: `${refused}: ${overLimit}` })
       const connectionsMax = parts.definitions.connectionsMax(tenant)
       const isFull = (totals?.hostConnections ?? 0) > (connectionsMax ?? Number.POSITIVE_INFINITY)
-      const client = login.connect(subject, { connectionsMax: isFull ? 0 : connectionsMax, onExpired })
+      const client = login.connect(subject, { connectionsMax: isFull ? 0 : connectionsMax, isGranted, onExpired })
       if (client instanceof LoginRefused) {
         return refuse({
           refused: client.reason === "quota-exceeded" ? `${refused}: connection limit (${connectionsMax}) is reached` : refused
@@ -231,6 +232,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
           return binder()
         },
         rate: client.rate,
+        account: client.account,
         usedRights: client.usedRights,
         updateSecret: (secret: Buffer, done: SecretUpdated) => void run(updateSecret(client, request, secret, done)),
         mechanism: request.mechanism || undefined,

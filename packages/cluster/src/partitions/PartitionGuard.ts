@@ -29,7 +29,8 @@ const make = (group: PartitionHistories.Group) =>
 
     const messageShards = new MessageShards(metadata, group.groupId)
     const stop = metadata.onChange(({ after, before, tenants }) => {
-      if (after.tenantsById !== before.tenantsById) for (const tenant of tenants.removed.keys()) messageShards.forgetTenant(tenant)
+      if (after.tenantsById !== before.tenantsById)
+        for (const tenant of tenants.removed.keys()) messageShards.forgetTenant(tenant)
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 

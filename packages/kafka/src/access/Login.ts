@@ -134,7 +134,12 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
         )
       )
 
-    const connect = (session: Session, principal: Principal, certificate: string | undefined, isGranted: boolean | undefined): ClientLogin | LoginRefused => {
+    const connect = (
+      session: Session,
+      principal: Principal,
+      certificate: string | undefined,
+      isGranted: boolean | undefined
+    ): ClientLogin | LoginRefused => {
       const { clientId, connection } = session
       const known = admitted.get(session)
       if (known !== undefined) return known.renew(principal) ?? known
@@ -142,7 +147,8 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
       return login.connect({ principal, clientId, address: connection.remoteAddress, certificate }, { isGranted, onExpired })
     }
 
-    const claim = (session: Session, { tenant }: Principal) => (admitted.has(session) ? Effect.undefined : login.claimConnection(tenant))
+    const claim = (session: Session, { tenant }: Principal) =>
+      admitted.has(session) ? Effect.undefined : login.claimConnection(tenant)
 
     const denialsOf = ({ clientId, connection }: Session, { tenant, user: by }: Principal): Client["auditDenial"] =>
       trail &&
@@ -150,31 +156,34 @@ export const layer: Layer.Layer<Login, never, Needs> = Layer.effect(
         trail.record("access", { kind: "denied", tenant, by, clientId, address: connection.remoteAddress, action, target }))
 
     const admit = (session: Session, principal: Principal, certificate?: string): ReturnType<LoginService["admit"]> =>
-      Effect.flatMap(Effect.zip(openTenant(principal.tenant), claim(session, principal)), ([[tenantTopics, tenantGroups], isGranted]) => {
-        const connected = connect(session, principal, certificate, isGranted)
-        if (connected instanceof LoginRefused) return Effect.fail(connected)
-        admitted.set(session, connected)
-        session.sasl = undefined
-        session.client = {
-          principal,
-          permissions: connected.permissions,
-          rate: connected.rate,
-          account: connected.account,
-          takeBytes: byteRates.of(principal),
-          recordRules: () => messaging.recordRules(),
-          pipeline,
-          traces,
-          topics: tenantTopics,
-          groups: tenantGroups,
-          coordinates: (groupId) => tenantGroups.has(groupId),
-          isManager: () => isSuperuser(principal) || authenticator.open(),
-          isAnonymousOnly: () => authenticator.isAnonymousOnly?.() === true,
-          auditDenial: denialsOf(session, principal)
+      Effect.flatMap(
+        Effect.zip(openTenant(principal.tenant), claim(session, principal)),
+        ([[tenantTopics, tenantGroups], isGranted]) => {
+          const connected = connect(session, principal, certificate, isGranted)
+          if (connected instanceof LoginRefused) return Effect.fail(connected)
+          admitted.set(session, connected)
+          session.sasl = undefined
+          session.client = {
+            principal,
+            permissions: connected.permissions,
+            rate: connected.rate,
+            account: connected.account,
+            takeBytes: byteRates.of(principal),
+            recordRules: () => messaging.recordRules(),
+            pipeline,
+            traces,
+            topics: tenantTopics,
+            groups: tenantGroups,
+            coordinates: (groupId) => tenantGroups.has(groupId),
+            isManager: () => isSuperuser(principal) || authenticator.open(),
+            isAnonymousOnly: () => authenticator.isAnonymousOnly?.() === true,
+            auditDenial: denialsOf(session, principal)
+          }
+          session.connection.budget.tenant = principal.tenant
+          session.connection.established()
+          return Effect.void
         }
-        session.connection.budget.tenant = principal.tenant
-        session.connection.established()
-        return Effect.void
-      })
+      )
 
     const authenticate = (session: Session, username?: string, password?: Uint8Array) =>
       Effect.flatMap(login.authenticate(credentialsOf(session, username, password)), (principal) => {

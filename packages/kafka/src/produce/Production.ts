@@ -248,7 +248,10 @@ export class Production {
       this.refuse(attempt, storageErrorCode(reserveReached), reserveReached.message)
       return true
     }
-    const noRoom = partition === undefined || this.isNext(partition, attempt) ? this.call.client.account?.storageRefusal(records.length) : undefined
+    const noRoom =
+      partition === undefined || this.isNext(partition, attempt)
+        ? this.call.client.account?.storageRefusal(records.length)
+        : undefined
     if (noRoom !== undefined) {
       this.refuse(attempt, ErrorCode.policyViolation, noRoom)
       return true

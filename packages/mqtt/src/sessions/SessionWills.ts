@@ -115,7 +115,16 @@ export class SessionWills {
   private start(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
     this.publishingCount++
     const [waitedMs, arrived] = [this.restore.waitOf(isOverdue), this.pending.add(owner.clientId)]
-    const publication = new WillPublication(this.context, owner, will, origin, () => this.finished(), connection, waitedMs, arrived)
+    const publication = new WillPublication(
+      this.context,
+      owner,
+      will,
+      origin,
+      () => this.finished(),
+      connection,
+      waitedMs,
+      arrived
+    )
     const { account, mayWaitForRate, nowMs, space } = this.context
     account.received(1, will.payload.length)
     const waitMs = account.reserve(nowMs(), will.payload.length)

@@ -269,14 +269,22 @@ export class TenantTable {
       ({ registry }) => awaitCallback<void>((resume) => registry.wills.whenPublished(() => resume(Effect.void))),
       { discard: true }
     )
-  ).pipe(Effect.interruptible, Effect.timeoutOption(willsTimeout), (wait) =>
-    Effect.gen({ self: this }, function* () {
-      // This number rises when a will is finished, and does not change when one begins.
-      const progress = () => this.sum(({ wills }) => wills.publishedCount - wills.publishingCount)
-      for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
-        if (progress() <= before) return yield* Effect.logWarning("wills could not be published in time")
-    }),
-    (wait) => Effect.acquireUseRelease(Effect.sync(() => this.willWaiterCount++), () => wait, () => Effect.sync(() => this.willWaiterCount--))
+  ).pipe(
+    Effect.interruptible,
+    Effect.timeoutOption(willsTimeout),
+    (wait) =>
+      Effect.gen({ self: this }, function* () {
+        // This number rises when a will is finished, and does not change when one begins.
+        const progress = () => this.sum(({ wills }) => wills.publishedCount - wills.publishingCount)
+        for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
+          if (progress() <= before) return yield* Effect.logWarning("wills could not be published in time")
+      }),
+    (wait) =>
+      Effect.acquireUseRelease(
+        Effect.sync(() => this.willWaiterCount++),
+        () => wait,
+        () => Effect.sync(() => this.willWaiterCount--)
+      )
   )
 
   /** Writes the progress of the persistent sessions, and waits for it. */

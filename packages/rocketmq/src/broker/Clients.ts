@@ -223,11 +223,15 @@ export class ConnectionClients {
         hasUser: true
       })
       this.logOut(key)
+      const isGranted = yield* login.claimConnection(principal.tenant)
       const refusal = this.isClosed
         ? new Refusal("busy", "the connection takes no more clients")
         : capacities.refusal("rocketmq.connection.clientsMax", this.clientsByKey.size + 1, "clients on a connection")
       if (refusal !== undefined) return yield* Effect.fail(refusal)
-      const connected = login.connect({ principal, clientId, address }, { onExpired: () => connection.close("closed-by-broker") })
+      const connected = login.connect(
+        { principal, clientId, address },
+        { isGranted, onExpired: () => connection.close("closed-by-broker") }
+      )
       if (connected instanceof LoginRefused) return yield* Effect.fail(connected)
       const client = new Client(connection, connected, accessKey?.secret, members, capacities)
       if (known !== undefined) known.successor = client

@@ -36,7 +36,12 @@ export class TenantAccounts {
 
   private create(tenant: string): TenantAccount {
     const { limits } = this
-    const account = new TenantAccount({ tenant, rate: limits.rate(tenant), quota: limits.quotaOf(tenant), claims: () => this.claims })
+    const account = new TenantAccount({
+      tenant,
+      rate: limits.rate(tenant),
+      quota: limits.quotaOf(tenant),
+      claims: () => this.claims
+    })
     this.byTenant.set(tenant, account)
     return account
   }

@@ -24,7 +24,9 @@ import { failureReporter, hasFailed, PartGuard } from "../guards/PartGuard.js"
 import type { FollowRights } from "../core/RightsChange.js"
 import { type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
 import { type CertificatePlace, Tenancy } from "../Tenancy.js"
-import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
+import type { TenantAccount } from "../accounts/core/TenantAccount.js"
+import type { TenantAccounts } from "../accounts/TenantAccounts.js"
+import { accountsOf, none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
 import { withGuardedParts } from "./guardedParts.js"
 
 export class LoginRefused extends Data.TaggedError("LoginRefused")<{
@@ -106,6 +108,7 @@ export interface ClientLogin {
   readonly permissions: Permissions
   /** The client's limits and its tenant's. */
   readonly rate: RateLimiter | undefined
+  readonly account: TenantAccount
   usedRights(): Iterable<UsedRight>
   /** The client has authenticated again. It must be the same user. */
   renew(principal: Principal): LoginRefused | undefined
@@ -117,6 +120,8 @@ export interface ConnectOptions {
   readonly onExpired: () => void
   /** Default: the tenant's quota. */
   readonly connectionsMax?: number | undefined
+  /** The answer of `claimConnection`. */
+  readonly isGranted?: boolean | undefined
 }
 
 export const isSameUser = (left: Principal, right: Principal): boolean => left.tenant === right.tenant && left.user === right.user
@@ -156,10 +161,11 @@ const inFairTurn = <A, E>({ address, tenant }: Credentials, effect: Effect.Effec
 export class Login {
   readonly onChange: FollowRights
   private readonly rights: Rights
-  private readonly connectionsByTenant = new Map<string, number>()
+  private readonly accounts: TenantAccounts
 
   constructor(private readonly ports: LoginPorts) {
     this.rights = rightsOf(ports)
+    this.accounts = accountsOf(ports.quotas ?? noQuotas)
     this.onChange = this.rights.onChange
   }
 
@@ -251,17 +257,22 @@ export class Login {
     return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login is no longer valid")
   }
 
+  /** See `TenantAccount.claimConnection`. Call `connect` next, without waiting in between. */
+  claimConnection(tenant: string): Effect.Effect<boolean | undefined> {
+    return Effect.callback((resume) => this.accounts.of(tenant).claimConnection((isGranted) => resume(Effect.succeed(isGranted))))
+  }
+
   /** Admits, too. MQTT counts sessions instead, because a take-over needs no further place. */
-  connect(first: Subject, { connectionsMax, onExpired }: ConnectOptions): ClientLogin | LoginRefused {
+  connect(first: Subject, { connectionsMax, isGranted, onExpired }: ConnectOptions): ClientLogin | LoginRefused {
     const { quotas } = this.ports
     const { tenant } = first.principal
     const admitted = this.admit(first)
     if (admitted instanceof LoginRefused) return admitted
-    const max = connectionsMax ?? quotas?.quota(tenant).connectionsMax
-    if (max !== undefined && (this.connectionsByTenant.get(tenant) ?? 0) >= max) {
+    const account = this.accounts.of(tenant)
+    if (account.refusesConnection(isGranted, connectionsMax)) {
       return new LoginRefused({ reason: "quota-exceeded", message: "the tenant's client limit is reached", tenant })
     }
-    this.count(tenant, 1)
+    account.addConnections(1)
     const permissions = new RecordingPermissions(admitted)
     let stopTimer = this.whenExpired(first.principal, onExpired)
     let isOpen = true
@@ -270,6 +281,7 @@ export class Login {
       subject: first,
       permissions,
       rate: quotas && new ClientRate(quotas.rate(tenant), quotas.clientLimits),
+      account,
       usedRights: () => permissions.used(),
       renew: (principal: Principal) => {
         if (!isOpen || !isSameUser(principal, first.principal))
@@ -285,7 +297,7 @@ export class Login {
       },
       close: () => {
         if (!isOpen) return
-        this.count(tenant, -1)
+        account.addConnections(-1)
         isOpen = false
         stopTimer?.()
         permissions.inner.withdraw?.()
@@ -303,12 +315,6 @@ export class Login {
   /** Returns how to cancel; undefined if the principal does not expire. */
   whenExpired({ expiresAtMs }: Principal, task: () => void): (() => void) | undefined {
     return expiresAtMs === undefined ? undefined : atTime(expiresAtMs, this.ports.nowMs, task)
-  }
-
-  private count(tenant: string, difference: number): void {
-    const count = (this.connectionsByTenant.get(tenant) ?? 0) + difference
-    if (count === 0) this.connectionsByTenant.delete(tenant)
-    else this.connectionsByTenant.set(tenant, count)
   }
 
   private placeOf({ certificate, certificateCommonName }: Partial<Certified>, asked: string): CertificatePlace | undefined {

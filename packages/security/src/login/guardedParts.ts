@@ -12,7 +12,7 @@ import { type BanQuestion, Bans, type BansService } from "../Bans.js"
 import { asBuiltIn, failureReporter, guardedBy, isBuiltIn, PartGuard, type ReportFailure } from "../guards/PartGuard.js"
 import { FlappingDetector, type FlappingDetectorService } from "../FlappingDetector.js"
 import { Tenancy, type TenancyService } from "../Tenancy.js"
-import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
+import { makeAccounts, none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
 import { guardedAuthorizer } from "./guardedAuthorizer.js"
 import { guardedOnChange } from "./guardedOnChange.js"
 import { uncheckedMs } from "./Rights.js"
@@ -123,11 +123,12 @@ const guardedTenancy = (inner: TenancyService, report: ReportFailure): TenancySe
 const guardedQuotas = (inner: TenantQuotasService, report: ReportFailure): TenantQuotasService => {
   if (inner === noQuotas || isBuiltIn(inner)) return inner
   const guard = new PartGuard("TenantQuotas", report)
-  return asBuiltIn<TenantQuotasService>({
+  const guarded: TenantQuotasService = {
     quota: guard.around("quota", inner.quota.bind(inner), () => ({ connectionsMax: 0, subscriptionsMax: 0 })),
     rate: guard.around("rate", inner.rate.bind(inner), noQuotas.rate),
     ...(inner.clientLimits && { clientLimits: guard.around("clientLimits", inner.clientLimits.bind(inner), () => ({})) })
-  })
+  }
+  return asBuiltIn<TenantQuotasService>({ ...guarded, accounts: makeAccounts(guarded) })
 }
 
 const guardedDetector = (inner: FlappingDetectorService, report: ReportFailure): FlappingDetectorService =>

@@ -139,6 +139,8 @@ export const coreRoutes = {
 
   "GET /tenants": viewer("Tenants and their limits", { scope: "caller", answer: Tenants.TenantList }),
   "GET /tenants/:name": viewer("One tenant", { scope: "caller", answer: Tenants.TenantSummary }),
+  "GET /tenants/:name/usage": viewer("What one tenant uses, beside its limits", { scope: "caller", answer: Tenants.TenantUsage }),
+  "GET /usage": viewer("What tenants use, beside their limits", { scope: "caller", answer: Tenants.TenantUsageList }),
   "PUT /tenants/:name": administrator("Creates or changes a tenant", {
     body: Tenants.PutTenantBody,
     answer: Tenants.TenantSummary

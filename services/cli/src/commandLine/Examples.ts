@@ -106,6 +106,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   export: ["--tenant acme"],
   "tenant create": ["shop --connections-max 100 --bytes-per-second-max 10MiB"],
   "tenant list": [""],
+  "tenant usage": ["", "shop --json"],
   "tenant alter": ["shop --connections-max none"],
   "tenant delete": ["shop"],
 

@@ -50,7 +50,17 @@ const heads = ["tenant", "connections", "messages/s", "bytes/s", "stored", "mess
 const rowOf = (usage: TenantUsage) => {
   const { byteRate, connections, messageRate, stored } = presentUse(usage)
   const refused = usage.refusedPublishes + usage.refusedConnections + usage.refusedSubscriptions
-  return [usage.tenant, connections, messageRate, byteRate, stored, usage.messagesIn, usage.messagesOut, usage.throttledPublishes, refused]
+  return [
+    usage.tenant,
+    connections,
+    messageRate,
+    byteRate,
+    stored,
+    usage.messagesIn,
+    usage.messagesOut,
+    usage.throttledPublishes,
+    refused
+  ]
 }
 
 const name = Argument.optional(Flags.argument("name", "name of the tenant; default: all that your role may see"))

@@ -20,10 +20,14 @@ const present = [
   name,
   figure("Connections", (each) => ofLimit(each.connections, each.limits.connectionsMax, number)),
   figure("Subscriptions", (each) => ofLimit(each.subscriptions, each.limits.subscriptionsMax, number)),
-  figure("Messages per second", (each) => ofLimit(each.publishMessagesPerSecond, each.limits.publishMessagesPerSecondMax, number)),
+  figure("Messages per second", (each) =>
+    ofLimit(each.publishMessagesPerSecond, each.limits.publishMessagesPerSecondMax, number)
+  ),
   figure("Bytes per second", (each) => ofLimit(each.publishBytesPerSecond, each.limits.publishBytesPerSecondMax, bytes)),
   figure("Stored", (each) => ofLimit(each.storedBytes, each.limits.storedBytesMax, bytes)),
-  figure("Message size", ({ limits }) => (limits.messageBytesMax === undefined ? "no limit" : `up to ${bytes(limits.messageBytesMax)}`))
+  figure("Message size", ({ limits }) =>
+    limits.messageBytesMax === undefined ? "no limit" : `up to ${bytes(limits.messageBytesMax)}`
+  )
 ]
 
 const totals = [

@@ -132,7 +132,8 @@ export class PublisherLink extends IncomingLink implements Publisher {
     if (mayHaveCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys())
     const isAnswered = tag !== settledTag && transaction === undefined
     const wait =
-      peer.intake.waitBeforeFirstPublish() ?? (isAnswered && !peer.intake.isStopping && this.decided === undefined
+      peer.intake.waitBeforeFirstPublish() ??
+      (isAnswered && !peer.intake.isStopping && this.decided === undefined
         ? awaitSubscribers(client, exchange, message)
         : undefined)
     if (wait !== undefined) return this.receiveWhenDecided(wait, bytes, start, end, tag, state)

@@ -8,12 +8,23 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import * as Result from "effect/Result"
+import { isFinalized } from "../cluster/compatibility.js"
 import { limitInForce, settingByLimit } from "../ConfiguredLimits.js"
 import { aclRulesOf, type Image, nameKey } from "../image/Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import { checkInt, checkTenant } from "./validate.js"
+import { checkInt, checkTenant, invalid } from "./validate.js"
 
-const checkQuota = (quota: TenantQuota) =>
+/** The previous release would drop these quotas. */
+const checkNewQuotas = (image: Image, quota: TenantQuota) => {
+  const name = (["storedBytesMax", "messageBytesMax"] as const).find((one) => quota[one] !== undefined)
+  if (name === undefined || isFinalized(image)) return undefined
+  return invalid(`quota.${name}`, quota[name], "no value until the upgrade of the cluster is finished")
+}
+
+const checkQuota = (image: Image, quota: TenantQuota) =>
+  checkNewQuotas(image, quota) ??
+  checkInt("quota.storedBytesMax", quota.storedBytesMax, 0) ??
+  checkInt("quota.messageBytesMax", quota.messageBytesMax, 1) ??
   checkInt("quota.connectionsMax", quota.connectionsMax, 0) ??
   checkInt("quota.publishMessagesPerSecondMax", quota.publishMessagesPerSecondMax, 1) ??
   checkInt("quota.publishBytesPerSecondMax", quota.publishBytesPerSecondMax, 1) ??
@@ -25,7 +36,7 @@ export const createTenant: DecideOne<"CreateTenant"> = (
   _passedMs,
   configured
 ) => {
-  const wrong = checkTenant(tenant) ?? checkQuota(quota)
+  const wrong = checkTenant(tenant) ?? checkQuota(image, quota)
   if (wrong !== undefined) return refuse(wrong)
   if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
   const max = limitInForce("tenantsMax", configured)
@@ -34,7 +45,7 @@ export const createTenant: DecideOne<"CreateTenant"> = (
 }
 
 export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, quota, defaultQueueType }) => {
-  const wrong = checkQuota(quota)
+  const wrong = checkQuota(image, quota)
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   return done(defined({ _tag: "TenantConfigured", tenant, quota: defined(quota), defaultQueueType }))

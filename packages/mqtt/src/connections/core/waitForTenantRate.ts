@@ -34,7 +34,11 @@ const keepAlive = ({ connection, context, keepAliveSeconds }: WaitingPublisher, 
 }
 
 /** Returns undefined if the connection is about to end or to move, which no rate may delay. */
-export const waitForTenantRate = (client: WaitingPublisher, tenant: TenantSessions, waitMs: number): Promise<void> | undefined => {
+export const waitForTenantRate = (
+  client: WaitingPublisher,
+  tenant: TenantSessions,
+  waitMs: number
+): Promise<void> | undefined => {
   const { context } = client
   const mayWait = () => client.state === "connected" && !context.shuttingDown && tenant.mayWaitForRate()
   if (!mayWait()) return undefined

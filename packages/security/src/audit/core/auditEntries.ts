@@ -2,6 +2,7 @@
  * Events of security and commands of the metadata as audit entries. Values are named only where they cannot be secret, so a command or a
  * definition that is added later shows its name and nothing else.
  */
+import { savedUsage } from "@effectmq/schemas/metadata/TenantUsage"
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
 import { changedValueText } from "@effectmq/schemas/admin/Changes"
 import { storedSignIns } from "@effectmq/schemas/metadata/StoredSignIn"
@@ -63,7 +64,7 @@ export const changesOf = (command: MetadataCommand): ReadonlyArray<Change> => {
   }
   if (command._tag === "ChangeDefinitions") {
     return command.writes
-      .filter(({ kind }) => kind !== stoppedNodes.kind && kind !== storedSignIns.kind)
+      .filter(({ kind }) => kind !== stoppedNodes.kind && kind !== savedUsage.kind && kind !== storedSignIns.kind)
       .map(({ kind, name, value }) => ({
         action: value === null ? "DeleteDefinition" : "PutDefinition",
         target: `${kind}/${name}`

@@ -259,7 +259,7 @@ const admitAlive = (
   settled: () => void,
   waitCount = 0
 ): void => {
-  const { registry, space } = admission.tenant
+  const { account, registry, space } = admission.tenant
   const learning = learnToConnect(machine, admission)
   if (learning !== undefined) {
     machine.stopWaiting = () => admission.permissions.withdraw?.()
@@ -271,9 +271,10 @@ const admitAlive = (
     })
   }
   if (registry.get(machine.clientId)?.client === undefined) {
-    admit(machine, admission, data)
-    settled()
-    return
+    return account.claimConnection((isGranted) => {
+      if (machine.state === "authenticating") admit(machine, admission, data, isGranted)
+      settled()
+    })
   }
   const isBehind = () => registry.get(machine.clientId)?.client?.isBehindInterceptor === true
   const wasBehind = isBehind()
@@ -286,13 +287,23 @@ const admitAlive = (
           machine.state === "authenticating" ? admitAlive(machine, admission, data, settled, waitCount + 1) : settled()
         return void space.time.after(takeoverWait.pauseMs, again)
       }
-      if (machine.state === "authenticating") admit(machine, admission, data)
+      // The new connection takes the place of the old one.
+      if (machine.state === "authenticating") admit(machine, admission, data, true)
       settled()
     })
   )
 }
 
-const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Array | undefined): void => {
+/** A tenant without room may still set a will of this size, because its consumers may be what frees space. */
+const smallWillBytesMax = 1024
+
+const admit = (
+  machine: ConnectionMachine,
+  admission: Admission,
+  data: Uint8Array | undefined,
+  isGranted: boolean | undefined
+): void => {
+  const { account } = admission.tenant
   const packet = machine.connect as ConnectPacket
   const { context, clientId } = machine
   if (admission.tenant.isClosed()) return refuseLogin(machine, shuttingDown)
@@ -316,6 +327,12 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
       else refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
       return
     }
+    const { length } = will.payload
+    const overQuota = account.sizeRefusal(length) ?? (length > smallWillBytesMax ? account.storageRefusal(0) : undefined)
+    if (overQuota !== undefined)
+      return refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: `the will is refused: ${overQuota}` })
+    if (admission.tenant.registry.wills.isBacklogFull)
+      return refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: "too many wills wait for the tenant's rate" })
     // A will cannot be refused when it is due, so clients that connect and drop would fill the queue without a limit.
     if (admission.tenant.space.refusesBroadcast({ topic: will.topic, qos: will.qos, publisher: clientId })) {
       refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: broadcastQueueFull.message })
@@ -323,10 +340,9 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
     }
   }
   const { registry } = admission.tenant
-  const { connectionsMax } = admission.tenant.quota()
   const known = registry.get(clientId)
   const takesOver = known?.client !== undefined
-  if (connectionsMax !== undefined && registry.connectedCount >= connectionsMax && !takesOver) {
+  if (!takesOver && account.refusesConnection(isGranted)) {
     refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: "the tenant's client limit is reached" })
     return
   }

@@ -55,7 +55,10 @@ export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish
     machine.protocolError("PUBLISH with RETAIN, which is not supported", ReasonCode.retainNotSupported)
     return
   }
-  const waitMs = (machine.admission as Admission).tenant.account.reserve(context.receivedAtMs, publish.payloadEnd - publish.payloadStart)
+  const waitMs = (machine.admission as Admission).tenant.account.reserve(
+    context.receivedAtMs,
+    publish.payloadEnd - publish.payloadStart
+  )
   return waitMs === 0 ? withinRate(machine, publish, topic) : overRate(machine, publish, topic, waitMs)
 }
 
