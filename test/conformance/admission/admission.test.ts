@@ -304,6 +304,9 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
       expect(await sweep("registry.http", "/tenants/other", registryRoutes, token, isForbidden)).toEqual([])
       expect((await scene.call(token, "GET", "/tenants")).json.map(({ name }: Fields) => name)).toEqual(["acme"])
       expect((await scene.call(token, "GET", "/tenants/other")).status).toBe(403)
+      expect((await scene.call(token, "GET", "/usage")).json).toMatchObject([{ tenant: "acme", limits: {} }])
+      expect((await scene.call(token, "GET", "/tenants/acme/usage")).json).toMatchObject({ tenant: "acme" })
+      expect((await scene.call(token, "GET", "/tenants/other/usage")).status).toBe(403)
     })
 
     it("watches nothing of another tenant", async () => {

@@ -18,7 +18,7 @@ export const openRoutes = expand(`
 /** Routes that show each caller only what concerns that caller. */
 export const callerRoutes = expand(`
   GET|DELETE /sign-in
-  GET /openapi.json /events /tenants /tenants/:name /amqp-hosts /amqp-hosts/:name /amqp-overview /amqp-shovels`)
+  GET /openapi.json /events /tenants /tenants/:name /tenants/:name/usage /usage /amqp-hosts /amqp-hosts/:name /amqp-overview /amqp-shovels`)
 
 /** Closed to a role that is limited to a tenant. Those that give access to messages are for administrators, who may grant themselves any right. */
 export const clusterRoutes = expand(`

@@ -68,7 +68,7 @@ const make = (nodeId: number) =>
     yield* Effect.addFinalizer(() => saveAtStop)
     // If all nodes stop together, they have a quorum only at the beginning.
     ;(yield* ClusterContext).groups?.beforeStop(saveAtStop)
-    const runAlone = yield* FiberHandle.makeRuntime()
+    const runAlone = yield* FiberHandle.makeRuntime<never>()
     const saveNow = () => void runAlone(save, { onlyIfMissing: true })
     yield* repeatOnTicks(saveMs, saveNow)
 

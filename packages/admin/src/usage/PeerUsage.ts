@@ -67,7 +67,7 @@ export class PeerUsage {
     const { nodesById } = this.metadata.image()
     let sum = noGauges
     for (const [nodeId, { gauges }] of this.byNode(tenant)) {
-      const node = nodesById.get(nodeId)
+      const node = nodesById.get(String(nodeId))
       if (node !== undefined && node.fencedAtMs === undefined) sum = addGauges(sum, gauges)
     }
     this.accounts.of(tenant).elsewhere = sum

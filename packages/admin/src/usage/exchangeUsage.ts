@@ -16,6 +16,7 @@ import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccou
 import type { TenantAccounts } from "@effectmq/security/accounts/TenantAccounts"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type { Scope } from "effect/Scope"
 import { ConnectionKeeper } from "./ConnectionKeeper.js"
 import type { OwnGauges } from "./OwnGauges.js"
@@ -144,7 +145,7 @@ export const exchangeUsage = ({
       peers.nodesChanged()
     }
 
-    yield* NodeRpcBrief.serve(UsageRpcs, usageChannel, {
+    const handlers: NodeRpcBrief.BriefHandlers<RpcGroup.Rpcs<typeof UsageRpcs>> = {
       ReportUsage: (call, { nodeId }, answer) => {
         if (incarnationByNode.get(nodeId) !== call.incarnation) {
           incarnationByNode.set(nodeId, call.incarnation)
@@ -156,7 +157,8 @@ export const exchangeUsage = ({
       },
       ClaimConnections: (claim, { nodeId }, answer) =>
         answer(metadata.image().tenantsById.has(claim.tenant) ? keeper.grant(nodeId, claim) : claim.wanted)
-    })
+    }
+    yield* NodeRpcBrief.serve(UsageRpcs, usageChannel, handlers)
     const stop = metadata.onChange(({ after, before }) => {
       const isFinalizedNow = after.definitions !== before.definitions && targets.length === 0 && isFinalized(after)
       if (after.nodesById !== before.nodesById || isFinalizedNow) followNodes()

@@ -4,7 +4,6 @@
 import type { Permissions, Subject } from "@effectmq/security/Authorizer"
 import type { Credentials, Principal } from "@effectmq/security/Authenticator"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
-import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import type { RightsLoss } from "@effectmq/security/login/Rights"
 import type { Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
 import type { NodeTarget } from "@effectmq/network/nodes/NodeTransport"
@@ -15,7 +14,7 @@ import type { MovedConnection } from "../MovedConnection.js"
 import type { SessionRegistry } from "../../sessions/SessionRegistry.js"
 import type { RecentDisconnects } from "../../sessions/RecentDisconnects.js"
 import type { MqttOptions } from "../../MqttOptions.js"
-import type { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 import type { TopicRules } from "./TopicRules.js"
 import type { AccessEvents } from "@effectmq/messaging/pipeline/AccessEvents"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -46,9 +45,9 @@ export class ConnectionCounters {
 export interface TenantSessions {
   readonly space: TenantSpace
   readonly registry: SessionRegistry
-  readonly rate: RateLimiter
-  /** As it is now. */
-  quota(): TenantQuota
+  readonly account: TenantAccount
+  /** False while its shard group waits for wills or is about to leave this node. */
+  mayWaitForRate(): boolean
   /** Its shard group has left this node. */
   isClosed(): boolean
 }
