@@ -8,6 +8,7 @@ import { brokerNodes } from "@effectmq/messaging/cluster/BrokerNodes"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Delta } from "@effectmq/metadata/core/image/Delta"
+import { haveGroupsChanged } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
@@ -74,7 +75,7 @@ const make = (nodeId: number) =>
 
     const stopFollowing = metadata.onChange((delta) => {
       // If the nodes stop one after another, this is the last one's chance.
-      if (delta.after.nodesById !== delta.before.nodesById) queueMicrotask(saveNow)
+      if (haveGroupsChanged(delta.before, delta.after)) queueMicrotask(saveNow)
       if (delta.after.tenantsById === delta.before.tenantsById) return
       for (const tenant of replacedTenants(delta)) {
         accounts.get(tenant)?.reset()

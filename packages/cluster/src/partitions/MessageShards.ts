@@ -8,6 +8,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { holdsBrokerState, logTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { Shard } from "@effectmq/storage/Shard"
+import { liveBytesOf } from "@effectmq/storage/shards/liveBytes"
 
 interface OpenShard {
   readonly id: ShardId
@@ -52,9 +53,7 @@ export class MessageShards {
       const shard = reference.deref()
       const topic = topicId === undefined ? undefined : topicWithId(image, tenant, id.topic, topicId)
       if (shard === undefined || (topicId !== undefined && topic === undefined)) this.removed(id)
-      // A file may outlive the last of its records.
-      else if (shard.startOffset() >= shard.endOffset()) yield 0
-      else yield topic === undefined || has(image, this.groupId, topic, id.partition) ? shard.sizeBytes() : 0
+      else yield topic === undefined || has(image, this.groupId, topic, id.partition) ? liveBytesOf(shard) : 0
     }
   }
 }

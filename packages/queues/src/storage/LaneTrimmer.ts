@@ -24,6 +24,7 @@ export interface TrimmedLane {
   readonly settled: SettledOffsets
   readonly destination: DestinationSources | undefined
   readonly splitEnd: number
+  readonly unsettledBytes: number
 }
 
 export class LaneTrimmer {
@@ -40,6 +41,15 @@ export class LaneTrimmer {
   add(bytes: number): void {
     this.settledBytes += bytes
     this.undroppedBytes += bytes
+  }
+
+  /** An estimate of the shard's size after a trim. It is never less than the bodies that wait. */
+  liveBytes(): number {
+    const { settled, shard, unsettledBytes } = this.lane
+    if (shard === undefined) return 0
+    const [start, end] = [shard.startOffset(), shard.endOffset()]
+    if (settled.lowest >= end) return 0
+    return Math.max(unsettledBytes, (shard.sizeBytes() * (end - Math.max(start, settled.lowest))) / (end - start))
   }
 
   /** Whether enough is settled at the beginning to let go of it. */
