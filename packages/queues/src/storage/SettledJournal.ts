@@ -5,7 +5,6 @@
  * Invariant: changes are written in the tick in which they came, and then at most every 20 ms; all that changed makes one batch. If very many
  * lanes have changed, they are written over several ticks.
  */
-import { declareLiveBytes } from "@effectmq/storage/shards/liveBytes"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -124,7 +123,6 @@ export class SettledJournal {
   /** Gives a lane what was stored of it. It is kept for another try until `adopt`. */
   hand(lane: ShardLane, shard: Shard): LaneHead | undefined {
     const restored = this.restoredByShard.get(lane.name)
-    declareLiveBytes(shard, lane.trimmer)
     lane.settled = new SettledOffsets(Math.max(shard.startOffset(), restored?.head?.lowest ?? 0))
     const pages = [...(restored?.pagesByNumber ?? [])].sort(([left], [right]) => left - right)
     for (const [number, page] of pages) lane.settled.restorePage(number, { ...page, bits: page.bits?.slice() })

@@ -9,6 +9,7 @@
  * - The shard gets each batch in memory that it reuses, so the lane keeps no reference to an appended batch.
  * - `unsettledBytes` counts bodies from the lowest unsettled message to the end.
  */
+import { declareLiveBytes } from "@effectmq/storage/shards/liveBytes"
 import type { DestinationSources } from "@effectmq/eventsource/deduplication/DestinationSources"
 import type { SourceTable } from "@effectmq/eventsource/deduplication/SourceTable"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -125,6 +126,7 @@ export class ShardLane implements LaneStore, TickWriter, ReadLane, TrimmedLane {
   /** Its shard is there: a new one, or the one whose state has been restored. */
   open(shard: Shard): void {
     this.shard = shard
+    declareLiveBytes(shard, this.trimmer)
     this.splitEnd = Math.max(this.splitEnd, shard.endOffset())
     this.flush()
   }
