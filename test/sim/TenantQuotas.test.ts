@@ -120,11 +120,10 @@ class Shop {
   /** As a rule or the HTTP API publishes. */
   async publishInside(payload: string, index = 0): Promise<PublishFailure | undefined> {
     const content = { payload: Buffer.from(payload), headers: [], isDurable: true }
-    const publishing = Effect.flatMap(BrokerPublisher, (publisher) =>
-      Effect.callback<PublishFailure | undefined>((resume) =>
-        publisher.publish({ tenant: "shop", clientId: "$rule/r" }, { to: "mqtt", topic: "t" }, content, (failure) =>
-          resume(Effect.succeed(failure))
-        )
+    const publisher = this.service(BrokerPublisher, index)
+    const publishing = Effect.callback<PublishFailure | undefined>((resume) =>
+      publisher.publish({ tenant: "shop", clientId: "$rule/r" }, { to: "mqtt", topic: "t" }, content, (failure) =>
+        resume(Effect.succeed(failure))
       )
     )
     return Effect.runSync(await this.run.nodes[index].run(publishing))
