@@ -173,7 +173,10 @@ describe("calls", () => {
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
       "packages/registry/src/SchemaValidation.ts": "Authenticator Authorizer",
       "packages/security/src/login/Actor.ts": "Bans",
+      // `NodePublisher.layer` is a released type too. Without quotas, it counts and slows nothing.
+      "packages/security/src/TenantQuotas.ts": "TenantQuotas",
       // The answer says that the feature is off.
+      "packages/admin/src/usage/UsageResource.ts": "ClusterUsage",
       "packages/admin/src/audit/AuditResource.ts": "AuditReader",
       "packages/admin/src/cluster/EncryptionResource.ts": "KeyRotation",
       "packages/admin/src/topics/publishAsCaller.ts": "BrokerPublisher",

@@ -41,7 +41,9 @@ describe("tenant", { timeout }, () => {
       code: 1,
       stderr: expect.stringContaining("already exists")
     })
-    expect((await broker.run(["tenant", "list"])).stdout).toMatch(/^shop +5 +- +100 +- +\d{4}-/m)
+    expect((await broker.run(["tenant", "list"])).stdout).toMatch(/^shop +5 +- +100 +- +- +- +\d{4}-/m)
+    expect((await broker.run(["tenant", "usage"])).stdout).toMatch(/^shop +0 of 5 +0 of 100 /m)
+    expect((await broker.run(["tenant", "usage", "shop"])).stdout).toMatch(/^connections +0 of 5$/m)
     const altered = await broker.run([
       "tenant",
       "alter",
