@@ -4,7 +4,7 @@
  */
 import type { User } from "@effectmq/schemas/metadata/User"
 import type { RightsChange } from "../core/RightsChange.js"
-import { atTime } from "../login/atTime.js"
+import { atTime } from "./atTime.js"
 import { previousSecretOf } from "../passwords/core/DeviceSecret.js"
 
 interface Ending {

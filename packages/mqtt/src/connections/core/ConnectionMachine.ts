@@ -416,6 +416,8 @@ export abstract class ConnectionMachine
     if (session === undefined || admission === undefined) return
     this.session = undefined
     admission.tenant.registry.closed(session, this, reason, keepWill, expirySeconds)
+    if (this.accepted && session.lastDisconnect !== undefined)
+      this.context.disconnects?.note(admission.principal.tenant, this.clientId, session.lastDisconnect)
     if (reason === "keep-alive-timeout") this.tellError("keep-alive timeout", { keepAliveSeconds: this.keepAliveSeconds })
   }
 
