@@ -163,6 +163,7 @@ export const longest = [
   "test/chaos/clusterBackup.test.ts",
   "test/chaos/clusterCommand.test.ts",
   "test/chaos/compoundFaults.test.ts",
+  "test/chaos/customers.test.ts",
   "test/chaos/damagedFiles.test.ts",
   "test/chaos/plannedOperations.test.ts",
   "test/chaos/damagedStores.test.ts",

@@ -100,7 +100,7 @@ export const Tenants = () => {
               {each.name === "default" ? null : (
                 <Delete
                   path={["tenants", each.name]}
-                  question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
+                  question={`Delete the tenant ${short(each.name)}? All its objects, sessions and messages are deleted too.`}
                   done={tenants.reload}
                 />
               )}
