@@ -28,8 +28,8 @@ const unavailable = (cause: string) =>
   new AdminError({ status: 503, error: "Unavailable", message: `${cause}. The dead letters that were not sent are kept` })
 
 export const resendDeadLetters = handle(ruleRoutes, "POST /connector-dead-letters/:name/resend", function* (request) {
-  const { name, tenant, value } = yield* named(connectors)
   const { beforeOffset, fromOffset = 0, partition } = yield* request.body()
+  const { name, tenant, value } = yield* named(connectors)
   const { deadLetterTopic = ownDeadLetterTopicOf(name), isPaused, type } = value.options
   const image = (yield* Metadata).image()
   const topic = topicOf(image, tenant, deadLetterTopic)
