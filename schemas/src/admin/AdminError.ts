@@ -4,7 +4,8 @@
  */
 import * as Schema from "effect/Schema"
 
-export const AdminErrorBody = Schema.Struct({ error: Schema.String, message: Schema.String })
+// The annotation keeps Effect out of the dashboard, which imports the constants below.
+export const AdminErrorBody = /* @__PURE__ */ Schema.Struct({ error: Schema.String, message: Schema.String })
 export type AdminErrorBody = typeof AdminErrorBody.Type
 
 /** The `error` of a request that would lose data which its name does not mention. The same request with `?loss=accept` is carried out. */

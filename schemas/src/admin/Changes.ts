@@ -11,9 +11,6 @@ export const ChangedValue = Schema.Struct({
 })
 export type ChangedValue = typeof ChangedValue.Type
 
-export const changedValueText = ({ after = "none", before = "none", field }: ChangedValue): string =>
-  `${field}: ${before} -> ${after}`
-
 export const ChangeSummary = Schema.Struct({
   /** Of the last time. */
   atMs: Schema.Number,

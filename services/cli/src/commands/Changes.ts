@@ -1,7 +1,7 @@
 /**
  * `effectmq changes`: the latest changes of all nodes, with their old and new values.
  */
-import { changedValueText } from "@effectmq/schemas/admin/Changes"
+import { changedValueText } from "@effectmq/schemas/admin/changedValueText"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"

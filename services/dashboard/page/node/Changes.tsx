@@ -2,7 +2,8 @@
  * What changed: what people did, alarms that came and went, and starts of the node. A few rows on the first page, all of it on its own.
  */
 import type { AlarmList } from "@effectmq/schemas/admin/Alarms"
-import { type ChangedValue, type ChangeSummary, changedValueText } from "@effectmq/schemas/admin/Changes"
+import { changedValueText } from "@effectmq/schemas/admin/changedValueText"
+import type { ChangedValue, ChangeSummary } from "@effectmq/schemas/admin/Changes"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { SaveCsv } from "../SaveCsv.js"
 import { Headers } from "../details.js"

@@ -4,7 +4,7 @@
  */
 import { savedUsage } from "@effectmq/schemas/metadata/TenantUsage"
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
-import { changedValueText } from "@effectmq/schemas/admin/Changes"
+import { changedValueText } from "@effectmq/schemas/admin/changedValueText"
 import { storedSignIns } from "@effectmq/schemas/metadata/StoredSignIn"
 import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
