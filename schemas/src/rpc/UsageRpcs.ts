@@ -8,16 +8,35 @@ import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { UsageGauges, UsageTotals } from "../metadata/TenantUsage.js"
 
-/** One tenant's usage on the calling node. */
+/** One tenant's usage on the calling node. Every node sends it to all others, so its keys are short on the wire. */
 export const UsageReport = Schema.Struct({
   tenant: Schema.String,
   createdAtMs: Schema.Int,
-  gauges: UsageGauges,
-  totals: UsageTotals,
+  gauges: UsageGauges.pipe(
+    Schema.encodeKeys({
+      connections: "c",
+      subscriptions: "s",
+      storedBytes: "d",
+      publishMessagesPerSecond: "m",
+      publishBytesPerSecond: "b"
+    })
+  ),
+  totals: UsageTotals.pipe(
+    Schema.encodeKeys({
+      messagesIn: "m",
+      bytesIn: "b",
+      messagesOut: "M",
+      bytesOut: "B",
+      throttledPublishes: "t",
+      refusedPublishes: "p",
+      refusedConnections: "c",
+      refusedSubscriptions: "s"
+    })
+  ),
   /** What the node has taken from the tenant's rates since its previous report. */
   takenMessages: Schema.Number,
   takenBytes: Schema.Number
-})
+}).pipe(Schema.encodeKeys({ tenant: "n", createdAtMs: "a", gauges: "g", totals: "t", takenMessages: "m", takenBytes: "b" }))
 export type UsageReport = typeof UsageReport.Type
 
 /** `incarnation` changes with each start of the caller. Answers false if the called node does not know all of the tenants. */

@@ -44,9 +44,16 @@ interface Reported {
 const reportMs = 250
 /** A node that does not answer is sent all tenants in only one of this many rounds. */
 const roundsPerRetry = 4
+/** The figures of a tenant without limits are only shown, so they may be older. */
+const roundsPerUnlimitedReport = 8
 const reportsPerCallMax = 1000
 /** A client waits this long for a keeper that does not answer. */
 const callTimeoutMs = 1000
+
+const hasSharedLimit = ({ quota, rate }: TenantAccount): boolean => {
+  const { connectionsMax, storedBytesMax, subscriptionsMax } = quota()
+  return !rate.unlimited || (connectionsMax ?? storedBytesMax ?? subscriptionsMax) !== undefined
+}
 
 export const exchangeUsage = ({
   accounts,
@@ -65,6 +72,7 @@ export const exchangeUsage = ({
     const urgent = new Set<TenantAccount>()
     let targets: ReadonlyArray<NodeTarget> = []
     let round = 0
+    let hasNewPeer = false
 
     const gaugesOf = (account: TenantAccount): UsageGauges => {
       const own = gauges.of(account)
@@ -151,7 +159,7 @@ export const exchangeUsage = ({
           incarnationByNode.set(nodeId, call.incarnation)
           peers.forgetNode(nodeId)
           upToDate.delete(nodeId)
-          round = 0
+          hasNewPeer = true
         }
         answer(call.reports.filter((report) => !peers.take(nodeId, report)).length === 0)
       },
@@ -172,7 +180,9 @@ export const exchangeUsage = ({
     )
     followNodes()
     yield* repeatOnTicks(reportMs, () => {
-      sendChanges(accounts.values(), false)
-      if (round++ % roundsPerRetry === 0) catchUp()
+      const all = accounts.values()
+      sendChanges(++round % roundsPerUnlimitedReport === 0 ? all : all.filter(hasSharedLimit), false)
+      if (hasNewPeer || round % roundsPerRetry === 1) catchUp()
+      hasNewPeer = false
     })
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))
