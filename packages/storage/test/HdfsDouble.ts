@@ -77,7 +77,9 @@ export class HdfsDouble {
     const operation = url.searchParams.get("op") ?? ""
     const isData = url.pathname.startsWith("/data/")
     if (isData && operation === "CREATE") response.writeContinue()
-    const body = await bodyOf(request)
+    const body = await bodyOf(request).catch(() => undefined)
+    // The client has left during its upload.
+    if (body === undefined) return
     await this.before(operation)
     const fault = this.fault(operation, isData)
     if (fault === "gone") return void request.socket.destroy()

@@ -86,7 +86,9 @@ export class S3Double {
     const { method = "", url = "" } = request
     this.requests.push(`${method} ${url}`)
     const fault = this.fault(method, url)
-    const body = await bodyOf(request)
+    const body = await bodyOf(request).catch(() => undefined)
+    // The client has left during its upload.
+    if (body === undefined) return
     await this.hold(method, url)
     if (fault === "silent") return
     if (fault === "gone") return void request.socket.destroy()
