@@ -14,6 +14,8 @@ describe.runIf(!isGuest && !isStandIn)("certificates of tenants", () => {
   const operator = authority("Operator")
   const [ofAcme, ofLeaver, ofWithdrawn] = [authority("Acme", operator), authority("Leaver"), authority("Withdrawn")]
   const [listedBelowAcme, namedLikeOperator] = [authority("Acme Plant", ofAcme), authority("Operator", ofAcme)]
+  const ofLatecomer = authority("Latecomer")
+  const signedByOperator = authority("shop:device", operator)
   const tenants = ["default", "acme", "shop", "leaver"]
   let broker: Awaited<ReturnType<typeof startInProcess>>
 
@@ -41,9 +43,9 @@ describe.runIf(!isGuest && !isStandIn)("certificates of tenants", () => {
     await api("PUT", `acl/default?tenant=${tenant}`, { effect: "deny" })
   }
 
-  beforeAll(async () => {
+  const start = async (more: object = {}) => {
     const server = issue("/CN=localhost", operator)
-    const listed = [operator, ofAcme, ofLeaver, ofWithdrawn, listedBelowAcme]
+    const listed = [operator, ofAcme, ofLeaver, ofWithdrawn, listedBelowAcme, ofLatecomer, signedByOperator]
     const caFile = write("clients.pem", listed.map(({ cert }) => cert).join(""))
     const ofListeners = listenerProtocols.flatMap((protocol) =>
       Object.entries({ certFile: server.certFile, keyFile: server.keyFile, caFile, clientCertificate: "required", port: 0 })
@@ -56,11 +58,17 @@ describe.runIf(!isGuest && !isStandIn)("certificates of tenants", () => {
       "mqtt.wss.enabled": false,
       "amqp.http.enabled": false,
       "registry.http.enabled": false,
-      "auth.certificateUsers": true
+      "auth.certificateUsers": true,
+      ...more
     })
+  }
+
+  beforeAll(async () => {
+    await start()
     for (const tenant of tenants) await addTenant(tenant)
     const assigned = [await assign("acme", ofAcme), await assign("leaver", ofLeaver), await assign("shop", ofWithdrawn)]
     expect(assigned.map(({ status }) => status)).toEqual([201, 201, 201])
+    await assign("acme", signedByOperator, "second")
     expect((await api("DELETE", "authorities/devices?tenant=shop")).status).toBe(204)
     expect((await api("DELETE", "tenants/leaver?loss=accept")).status).toBe(204)
     await addTenant("leaver")
@@ -80,6 +88,7 @@ describe.runIf(!isGuest && !isStandIn)("certificates of tenants", () => {
     ["a listed authority below it belongs to the same tenant", deviceOf("device", listedBelowAcme), ["acme"]],
     ["it cannot name another tenant", deviceOf("shop:device", ofAcme), []],
     ["an authority that a customer has made cannot pass for the operator's", deviceOf("shop:device", namedLikeOperator), []],
+    ["nor can the certificate of a customer's authority, which the operator has signed", signedByOperator, []],
     ["the operator's certificate names a tenant", deviceOf("shop:device", operator), ["shop"]],
     ["but not one that has its own authority", deviceOf("acme:device", operator), []],
     ["a withdrawn authority enters no tenant", deviceOf("device", ofWithdrawn), []],
@@ -116,6 +125,50 @@ describe.runIf(!isGuest && !isStandIn)("certificates of tenants", () => {
       expect((await assign("shop", { cert })).status).toBe(400)
     const saved = Buffer.from(`\ufeff${ofAcme.cert}`.replaceAll("\n", "\r\n"))
     expect((await assign("acme", { cert: saved })).status).toBe(200)
-    expect((await api("GET", "authorities?tenant=acme")).body).toMatchObject([{ name: "devices", subject: "CN=Acme" }])
+    expect((await api("GET", "authorities?tenant=acme")).body).toMatchObject([
+      { name: "devices", subject: "CN=Acme" },
+      { name: "second" }
+    ])
+  })
+
+  const connectAll = (certificate: Pick<Issued, "cert" | "key">, tenant?: string) =>
+    Promise.all(
+      guardedProtocols.map((protocol) => {
+        const listener = listenerOf(protocol)
+        const identity = { certificate, ...(listener === "amqp" && tenant !== undefined && { tenant }) }
+        return logInBy[protocol](portOf(`${listener}.tls`), identity, () => Promise.reject())
+      })
+    )
+
+  it("giving and withdrawing an authority disconnects its clients, and no others", async () => {
+    const [certificate, bystanders] = [deviceOf("device", ofLatecomer), await connectAll(deviceOf("device", ofAcme), "acme")]
+    const inDefault = await connectAll(certificate)
+    await assign("shop", ofLatecomer)
+    await expect.poll(() => inDefault.filter((client) => !client.isClosed())).toEqual([])
+    const inShop = await connectAll(certificate, "shop")
+    await assign("shop", ofLatecomer)
+    for (const client of inShop) expect(await client.publish("of-shop")).toBe(true)
+    await api("DELETE", "authorities/devices?tenant=shop")
+    await expect.poll(() => inShop.filter((client) => !client.isClosed())).toEqual([])
+    for (const client of bystanders) {
+      expect(await client.publish("of-acme")).toBe(true)
+      await client.close()
+    }
+  })
+
+  it("where the authority alone decides, the name of a deleted tenant does not lead into the listener's", async () => {
+    await broker.stop()
+    await start({ "auth.certificateAuthorityDecides": true })
+    const loginsOf = async (name: string) => {
+      const certificate = deviceOf(name, operator)
+      const logIn = async (protocol: GuardedProtocol) =>
+        (await logInBy[protocol](portOf(`${listenerOf(protocol)}.tls`), { certificate }, () => Promise.reject())).close()
+      return (await Promise.allSettled(guardedProtocols.map(logIn))).filter(({ status }) => status === "fulfilled").length
+    }
+    expect(await loginsOf("00:11:22:33:44:55")).toBe(guardedProtocols.length)
+    await addTenant("former")
+    expect(await loginsOf("former:stranger")).toBeGreaterThan(0)
+    await api("DELETE", "tenants/former?loss=accept")
+    expect(await loginsOf("former:stranger")).toBe(0)
   })
 })

@@ -39,6 +39,7 @@ import { HeartbeatLease } from "./liveness/HeartbeatLease.js"
 import * as Liveness from "./liveness/Liveness.js"
 import * as MemberPeer from "./peers/MemberPeer.js"
 import { MembershipState, type Problem } from "./membership/MembershipState.js"
+import { eraseDeletedTenants } from "./replication/eraseDeletedTenants.js"
 import { noSpaceHere, readUnavailableOf } from "./replication/raftErrors.js"
 import { register, usable } from "./membership/Registration.js"
 import { NodeHealth } from "./liveness/NodeHealth.js"
@@ -272,6 +273,7 @@ export const make = (
     const isRefused = transport === undefined ? undefined : refusalOf(transport)
     yield* Effect.forkScoped(fencing({ nodeId, controller, raft, replica, nodeLiveness, detector, isRefused }, liveness))
     yield* watchOwnFencing(nodeId, machine.view)
+    yield* eraseDeletedTenants(metadata, raft)
     const clusterId = () => metadata.image().cluster?.clusterId
     const registered = yield* Deferred.make<void, MetadataError>()
     const node = { ...options.node, storeId }

@@ -1,4 +1,5 @@
 import { definitionKind } from "@effectmq/schemas/metadata/Definition"
+import { deletedTenantName, deletedTenants } from "@effectmq/schemas/metadata/DeletedTenant"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -30,7 +31,10 @@ it("a tenant is deleted with one event if its contents would not fit into a comm
   const eventsOf = (image: Image) => Result.getOrThrow(decide(image, command("DeleteTenant", { tenant: "acme" }))).events
   const large = replay(begun, [...contents("acme", 1000), ...contents("acme2", 1)])
   const events = eventsOf(large)
-  expect(events.slice(0, -1)).toEqual([{ _tag: "TenantDeleted", tenant: "acme", withContents: true }])
+  expect(events.slice(0, -1)).toEqual([
+    { _tag: "TenantDeleted", tenant: "acme", withContents: true },
+    expect.objectContaining({ _tag: "DefinitionPut", kind: deletedTenants.kind })
+  ])
   const gone = replay(large, events)
   for (const table of [gone.aclRulesByTenant, gone.bansByKey, gone.amqpByKey, gone.configsByKey])
     expect([...table.keys()]).toEqual([expect.stringMatching(/^acme2/)])
@@ -161,4 +165,17 @@ it("the entries of a large deleted tenant are not read to count them, to find on
   expect(walks).not.toHaveBeenCalled()
   const keys = [...first.definitions.removed.keys()]
   expect([keys.length, new Set(keys).size]).toEqual([5002, 5002])
+})
+
+it("the record of a deleted tenant replaces the oldest one at the limit", () => {
+  const { countMax, kind } = deletedTenants
+  let image = apply(begun, { _tag: "TenantCreated", tenant: "acme", quota: {}, createdAtMs: 1 }, 1)
+  for (let at = 0; at < countMax; at++) {
+    const revision = at === 7 ? 1 : 2
+    image = apply(image, { _tag: "DefinitionPut", tenant: "default", kind, name: `n${at}`, revision, value: "true" }, 2)
+  }
+  expect(Result.getOrThrow(decide(image, command("DeleteTenant", { tenant: "acme" }))).events.slice(1, -1)).toMatchObject([
+    { _tag: "DefinitionDeleted", kind, name: "n7" },
+    { _tag: "DefinitionPut", kind, name: deletedTenantName("acme") }
+  ])
 })

@@ -63,6 +63,7 @@ class PlayedRaft {
     transferLeadership: () => Effect.void,
     handOver: Effect.void,
     takeSnapshot: Effect.never,
+    purgeStore: Effect.never,
     onStatus: () => () => undefined,
     setContacts: () => undefined,
     fence: (reason) => {

@@ -51,6 +51,8 @@ export interface RaftNodeService {
   readonly handOver: Effect.Effect<void>
   /** Now, besides those that are taken when they are due. */
   readonly takeSnapshot: Effect.Effect<SnapshotMeta, RaftUnavailable>
+  /** Leaves nothing in the store's files that is older than the latest snapshot. It blocks the thread while the store is rewritten. */
+  readonly purgeStore: Effect.Effect<void, RaftUnavailable>
   /** Called after every change of role, term, leader, membership or of whether it can go on. Returns how to stop that. */
   onStatus(listener: (status: RaftStatus) => void): () => void
   /** Whom a member speaks to while no log tells it who is in the group; in place of `contacts`. */
@@ -180,6 +182,11 @@ export const make = (
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         driver.snapshots.wish((outcome) => resume("index" in outcome ? Effect.succeed(outcome) : outcome))
+      }),
+      purgeStore: awaitCallback<void, RaftUnavailable>((resume) => {
+        const unavailable = driver.standsStill()
+        if (unavailable !== undefined) return resume(unavailable)
+        driver.snapshots.requestPurge((error) => resume(error ?? Effect.void))
       }),
       onStatus: (listener) => driver.board.onStatus(listener),
       setContacts: (contacts) => driver.setContacts(contacts),

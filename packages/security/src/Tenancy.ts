@@ -20,7 +20,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { AuthenticationFailed, type ClientCertificate, type Credentials } from "./Authenticator.js"
-import { admitsOperatorCertificates, certificateOwnerOf } from "./authentication/certificateTenant.js"
+import { admitsOperatorCertificates, certificateOwnerOf, wasTenantDeleted } from "./authentication/certificateTenant.js"
 import { withoutCertificate } from "./authentication/certificateUser.js"
 import type { FollowRights } from "./core/RightsChange.js"
 
@@ -87,9 +87,12 @@ export const layer = (given: Options<TenancyOptions> = {}): Layer.Layer<Tenancy,
           const owner = certificateOwnerOf(image, certificate)
           if ("refusal" in owner || owner.tenant !== undefined) return owner
           const named = askedBy(name)?.tenant
+          const isOwnUser = userOf(image, asked, name ?? "") !== undefined
+          if (named !== undefined && !isOwnUser && wasTenantDeleted(image, named))
+            return { refusal: "the certificate names a tenant that has been deleted" }
           // The users of `default` may have rights in the whole cluster, so a name never leads there.
           const isOffered = named !== undefined && named !== defaultTenant && image.tenantsById.has(named)
-          const isNamed = isOffered && userOf(image, asked, name ?? "") === undefined
+          const isNamed = isOffered && !isOwnUser
           return admitsOperatorCertificates(image, isNamed ? named : asked)
             ? { tenant: isNamed ? named : undefined }
             : { refusal: "the tenant accepts only the certificates of its own authorities" }

@@ -2,6 +2,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, trun
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
+import { captureAlone, IsDeletedShard } from "@effectmq/storage/ports/EngineBackup"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -87,6 +88,43 @@ it("makes a backup of one moment while it is written to, which is loaded once", 
     await append(restored, [{ key: "k", value: added }])
     values.push(added)
   }
+})
+
+const filesWith = (directory: string, text: string) =>
+  readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && readFileSync(join(entry.parentPath, entry.name)).includes(text))
+    .map(({ name }) => name)
+
+it("copies a shard that awaits its removal without its records", async () => {
+  running = await start(RocksEngine.layer({ directory: temporary() }))
+  for (const name of ["deleted", "kept"]) await append(await running.open(name), [{ key: "k", value: `secret of ${name}` }])
+  const [{ prepareBackup = Effect.die("no backups") }, directory] = [running.engine, temporary()]
+  await Effect.gen(function* () {
+    const prepared = yield* Effect.provideService(prepareBackup, IsDeletedShard, ({ topic }) => topic === "deleted")
+    for (const { path, read, sizeBytes } of yield* Stream.runCollect(yield* captureAlone(prepared))) {
+      mkdirSync(dirname(join(directory, path)), { recursive: true })
+      writeFileSync(join(directory, path), yield* read(0, sizeBytes))
+    }
+  }).pipe(Effect.scoped, Effect.runPromise)
+  expect(filesWith(directory, "secret of deleted")).toEqual([])
+  await running.close()
+  running = await start(RocksEngine.layer({ directory }))
+  const [deleted, kept] = [await running.open("deleted"), await running.open("kept")]
+  expect([deleted.startOffset(), deleted.endOffset()]).toEqual([1, 1])
+  expect(await readAll(kept)).toMatchObject([{ value: "secret of kept" }])
+})
+
+it("erases removed shards from its files at a start that finds the file `rebuild`", async () => {
+  const directory = temporary()
+  running = await start(RocksEngine.layer({ directory }))
+  for (const name of ["deleted", "kept"]) await append(await running.open(name), [{ key: "k", value: `secret of ${name}` }])
+  await Effect.runPromise(running.engine.remove((await running.open("deleted")).id))
+  expect(filesWith(directory, "secret of deleted")).not.toEqual([])
+  writeFileSync(join(directory, "rebuild"), "")
+  await running.close()
+  running = await start(RocksEngine.layer({ directory }))
+  expect(filesWith(directory, "secret of deleted")).toEqual([])
+  expect(await readAll(await running.open("kept"))).toMatchObject([{ value: "secret of kept" }])
 })
 
 it("has a scrub that finds a damaged block", async () => {

@@ -94,7 +94,12 @@ it.live("an API key has its role in its tenant, until it expires or is revoked",
     expect(yield* statusOf(token, "GET", "/sign-in")).toBe(401)
     clock.mockRestore()
     expect(yield* statusOf("right", "DELETE", "/api-keys/ci?tenant=acme")).toBe(204)
-    expect((yield* create({ name: "ci", role: "operator" })).status).toBe(201)
-    expect(yield* statusOf(token, "GET", "/sign-in")).toBe(401)
+    const successor = (yield* create({ name: "ci", role: "operator" })).body.token
+    expect([yield* statusOf(token, "GET", "/sign-in"), yield* statusOf(successor, "GET", "/sign-in")]).toEqual([401, 200])
+
+    expect((yield* first("", "POST", "/sign-in", { token: successor })).status).toBe(401)
+    expect(yield* statusOf("right", "DELETE", "/tenants/acme?loss=accept")).toBe(204)
+    yield* first("right", "PUT", "/tenants/acme", {})
+    expect(yield* statusOf(successor, "GET", "/sign-in")).toBe(401)
   }).pipe(Effect.scoped, withParts)
 )

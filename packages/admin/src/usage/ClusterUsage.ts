@@ -34,7 +34,7 @@ export class ClusterUsage extends Context.Service<ClusterUsage, { of(tenant: Ten
 ) {}
 
 const measureMs = 1000
-/** A crash loses the counts of this time. */
+/** A crash loses the counts of this time, or of several such rounds if there are many tenants. */
 const saveMs = 5000
 /** The last node of a cluster that stops has no quorum, and must not wait for one. */
 const saveAtStopMsMax = 1000
@@ -71,7 +71,9 @@ const make = (nodeId: number) =>
     ;(yield* ClusterContext).groups?.beforeStop(saveAtStop)
     const runAlone = yield* FiberHandle.makeRuntime<never>()
     const saveNow = () => void runAlone(save, { onlyIfMissing: true })
-    yield* repeatOnTicks(saveMs, saveNow)
+    yield* repeatOnTicks(saveMs, () => {
+      if (saved.isDue()) saveNow()
+    })
 
     const stopFollowing = metadata.onChange((delta) => {
       // If the nodes stop one after another, this is the last one's chance.

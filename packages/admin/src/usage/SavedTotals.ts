@@ -32,6 +32,7 @@ export class SavedTotals {
   /** The totals of this node's earlier runs. They are fixed before this run first replaces them. */
   private readonly earlierByTenant = new Map<string, UsageTotals>()
   private hasSynced = false
+  private roundsUntilSave = 0
 
   constructor(
     private readonly metadata: MetadataService,
@@ -68,6 +69,11 @@ export class SavedTotals {
     this.earlierByTenant.delete(tenant)
   }
 
+  /** To be called once a round. After a save of many tenants, it skips rounds, so that the node averages one command a round. */
+  isDue(): boolean {
+    return --this.roundsUntilSave <= 0
+  }
+
   /** Saves the totals that have changed, and removes those of deleted tenants. It makes no request if there are neither. */
   readonly save: Effect.Effect<void, MetadataError, Controller> = Effect.gen({ self: this }, function* () {
     if (!this.hasSynced && this.accounts.values().some((account) => this.isUnsaved(account))) {
@@ -75,7 +81,9 @@ export class SavedTotals {
       yield* this.metadata.sync
       this.hasSynced = true
     }
-    for (const steps of [this.hasSynced ? [...this.writes()] : [], [...this.removals()]])
+    const writes = this.hasSynced ? [...this.writes()] : []
+    this.roundsUntilSave = Math.ceil(writes.length / stepsPerCommandMax)
+    for (const steps of [writes, [...this.removals()]])
       for (const some of Arr.chunksOf(steps, stepsPerCommandMax)) yield* Definitions.change(defaultTenant, some)
   })
 

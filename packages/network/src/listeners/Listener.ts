@@ -11,7 +11,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
-import type { ConnectionAcceptor, TransportKind } from "../connections/Connection.js"
+import type { CloseReason, ConnectionAcceptor, PeerCertificate, TransportKind } from "../connections/Connection.js"
 import { ConnectionLimits } from "../ConnectionLimits.js"
 import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
 import { TokenBucket } from "../budgets/core/TokenBucket.js"
@@ -51,6 +51,8 @@ export interface BoundListener {
   connections(): number
   /** Ends all connections in the way in which their protocol announces a shutdown. The listener stays open. */
   dismissClients(): void
+  /** Ends each connection for whose client certificate `reasonOf` gives a reason. A listener without TLS lacks this member. */
+  readonly reviewCertificates?: (reasonOf: (certificate: PeerCertificate) => CloseReason | undefined) => void
   /** Other limits from now on. */
   configure(limits: ListenerLimits): void
   /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */
@@ -227,7 +229,13 @@ export const listen = (
       home.configure(now)
       if (webSocket !== undefined) webSocket.messageBytesMax = now.messageBytesMax
     }
+    const reviewCertificates: BoundListener["reviewCertificates"] = (reasonOf) =>
+      home.endAll((connection) => {
+        const reason = connection.peerCertificate && reasonOf(connection.peerCertificate)
+        if (reason !== undefined) connection.destroy(reason)
+      })
     return {
+      ...(tls !== undefined && { reviewCertificates }),
       ...listenPlace({ kind, host: bound.address, port: bound.port }),
       connections: () => home.connections.size,
       dismissClients: () => home.dismissAll(),

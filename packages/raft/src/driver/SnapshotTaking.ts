@@ -38,6 +38,7 @@ const retryTicks = 100
 export class SnapshotTaking {
   private making: Making | undefined
   private wished: Array<Answer> = []
+  private purges: Array<(error: RaftUnavailable | undefined) => void> = []
   private entriesSince = 0
   private bytesSince = 0
   private pauseTicks = 0
@@ -69,6 +70,12 @@ export class SnapshotTaking {
     this.wake()
   }
 
+  /** Asks for `purge` in a turn in which no snapshot is being made. */
+  requestPurge(answer: (error: RaftUnavailable | undefined) => void): void {
+    this.purges.push(answer)
+    this.wake()
+  }
+
   tick(): void {
     if (this.pauseTicks > 0) this.pauseTicks--
   }
@@ -94,12 +101,12 @@ export class SnapshotTaking {
 
   /** There is something to be done in this turn. */
   get isAtWork(): boolean {
-    return this.making !== undefined || this.wished.length > 0 || this.isDue
+    return this.making !== undefined || this.wished.length > 0 || this.purges.length > 0 || this.isDue
   }
 
   /** What is to be done in this turn. */
   readonly advance: Effect.Effect<void, RaftStoreError> = Effect.suspend(() => {
-    if (this.making === undefined) return this.begin()
+    if (this.making === undefined) return this.purges.length > 0 ? this.purge() : this.begin()
     if (this.making.chunks === undefined) return Effect.void
     if (this.machine.isReceivingSnapshot) {
       return Effect.sync(() => this.giveUp(new RaftUnavailable({ reason: "busy", message: "a snapshot of the leader comes in" })))
@@ -111,6 +118,23 @@ export class SnapshotTaking {
       })
     )
   })
+
+  /** The store forgets all entries that the snapshot holds, and rewrites its files. The tail for slow followers stays in memory. */
+  private purge(): Effect.Effect<void, RaftStoreError> {
+    const { machine, store } = this
+    const answerAll = (error?: RaftUnavailable) =>
+      Effect.sync(() => {
+        for (const answer of this.purges.splice(0)) answer(error)
+        this.wake()
+      })
+    if (machine.isReceivingSnapshot)
+      return answerAll(new RaftUnavailable({ reason: "busy", message: "a snapshot of the leader comes in" }))
+    return store.compact(machine.snapshot?.index ?? 0).pipe(
+      Effect.andThen(store.vacuum ?? Effect.void),
+      Effect.andThen(answerAll()),
+      Effect.catchIf(isFull, ({ message }) => answerAll(new RaftUnavailable({ reason: "overloaded", message })))
+    )
+  }
 
   private begin(): Effect.Effect<void> {
     if (this.wished.length === 0 && !this.isDue) return Effect.void
@@ -171,7 +195,7 @@ export class SnapshotTaking {
       this.making = undefined
       this.taken.value++
       for (const answer of making.answers) answer(snapshot)
-      if (this.wished.length > 0) this.wake()
+      if (this.wished.length + this.purges.length > 0) this.wake()
       const cut = machine.compactionPoint(options.keptEntries, options.keptBytes)
       if (cut < machine.firstIndex) return
       yield* store.compact(cut)
@@ -187,13 +211,13 @@ export class SnapshotTaking {
     this.entriesSince += making.entries
     this.bytesSince += making.bytes
     for (const answer of making.answers) answer(error)
-    if (this.wished.length > 0) this.wake()
+    if (this.wished.length + this.purges.length > 0) this.wake()
   }
 
   failAll(error: RaftUnavailable): void {
     this.giveUp(error)
     const wished = this.wished
     this.wished = []
-    for (const answer of wished) answer(error)
+    for (const answer of [...wished, ...this.purges.splice(0)]) answer(error)
   }
 }

@@ -95,6 +95,7 @@ export const make = (store: RaftStoreService) =>
         ),
       readSnapshotChunk: read,
       compact: (index) => store.compact(index),
+      ...(store.vacuum && { vacuum: store.vacuum }),
       ...(store.scrub && { scrub: store.scrub })
     }
 

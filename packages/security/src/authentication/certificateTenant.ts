@@ -11,6 +11,7 @@
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { deletedTenantName, deletedTenants } from "@effectmq/schemas/metadata/DeletedTenant"
 import { type TenantAuthority, tenantAuthorities } from "@effectmq/schemas/metadata/TenantAuthority"
 import type { ClientCertificate } from "../Authenticator.js"
 
@@ -49,6 +50,18 @@ export const certificateOwnerOf = (image: Image, { authorityIds = [], fingerprin
           "the authority that signed the certificate must itself be in the listener's caFile, because tenants have authorities"
       }
 }
+
+/** How a change of the authorities affects a connected client. Returns undefined if its certificate has the same owner as before. */
+export const ownerChangeOf = (before: Image, after: Image, certificate: ClientCertificate): "withdrawn" | "moved" | undefined => {
+  const [was, is] = [certificateOwnerOf(before, certificate), certificateOwnerOf(after, certificate)]
+  if ("refusal" in was) return undefined
+  if ("refusal" in is) return "withdrawn"
+  return was.tenant === is.tenant ? undefined : "moved"
+}
+
+/** Other names with a colon, such as MAC addresses and URIs, are users of the listener's tenant. */
+export const wasTenantDeleted = (image: Image, tenant: string): boolean =>
+  !image.tenantsById.has(tenant) && Definitions.get(image, deletedTenants, defaultTenant, deletedTenantName(tenant)) !== undefined
 
 export const admitsOperatorCertificates = (image: Image, tenant: string): boolean =>
   tenant === defaultTenant || authoritiesOf(image, tenant).length === 0

@@ -26,6 +26,7 @@ import { advanceMove, movePartition } from "../placement/PartitionMoves.js"
 import type { DecideOne } from "./Outcome.js"
 import { checkPreconditions } from "./preconditions.js"
 import { recentCommandOf } from "../image/RecentCommands.js"
+import { recordDeletedTenant } from "./recordDeletedTenant.js"
 import { recordDeletedTopics } from "./recordDeletedTopics.js"
 import { checkCommand } from "./validate.js"
 
@@ -81,7 +82,7 @@ export const decide = (
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
   return Result.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
-    const events = recordDeletedTopics(image, outcome.events, configured)
+    const events = recordDeletedTenant(image, recordDeletedTopics(image, outcome.events, configured))
     const reply = { ...outcome.reply, version: image.version + events.length + 1 } as MetadataReply
     return Result.succeed({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
   })

@@ -28,6 +28,12 @@ export class ListedAuthorities {
 
   /** The ids of the authority that has signed the certificate and of those above it, or none if that authority is not listed. */
   idsOf(certificate: X509Certificate): ReadonlyArray<string> {
+    const above = this.idsAbove(certificate)
+    // A customer has the key of its authority, and can present that authority's own certificate, which the operator may have signed.
+    return above.length > 0 && certificate.ca ? [authorityIdOf(certificate), ...above] : above
+  }
+
+  private idsAbove(certificate: X509Certificate): ReadonlyArray<string> {
     const issuer = this.issuerOf(certificate)
     if (issuer === undefined) return []
     if (issuer.ids !== undefined) return issuer.ids

@@ -67,6 +67,11 @@ export const runKeys = { gte: Buffer.from([space.run]), lt: Buffer.from([space.r
 
 export const shardNumberOf = (key: Buffer): number => key.readUInt32BE(1)
 
+export const isShardKey = (key: Buffer): boolean => key[0] === space.shard
+
+/** Whether the key is that of a batch or a run. */
+export const isRecordKey = (key: Buffer): boolean => key[0] === space.batch || key[0] === space.run
+
 export const encodeShard = ({ cleanEnd, name, startOffset }: StoredShard): Buffer => {
   const value = Buffer.allocUnsafe(16 + Buffer.byteLength(name))
   value.writeDoubleBE(startOffset, 0)
