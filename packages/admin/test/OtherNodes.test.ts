@@ -63,3 +63,28 @@ it("waits longer than ten seconds for an object of a node that gives signs of li
     yield* isFound.open
     expect((yield* Fiber.join(answer)).status).toBe(200)
   }).pipe(Effect.scoped, notingTimers, Effect.provide(TestClock.layer()), Effect.runPromise))
+
+it("passes the conditions of a change on to the node that makes it", () =>
+  Effect.gen(function* () {
+    const [asking, owning] = [yield* transportOf(1), yield* transportOf(2)]
+    const owner = { nodeId: 2, version: "0.11.0", roles: ["broker"], rpcAddress: `${owning.host}:${owning.port}` }
+    const image = { ...emptyImage, nodesById: emptyImage.nodesById.set("2", owner as never) }
+    const seen: Array<unknown> = []
+    const apiOf = (transport: typeof asking, status: number) =>
+      OtherNodes.make(
+        Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => {
+          seen.push([headers["if-none-match"], headers["prefer"], headers["cookie"]])
+          return HttpServerResponse.text("{}", { status })
+        }),
+        [{ lists: { things: {} } } as never],
+        {}
+      ).pipe(
+        Effect.provideService(NodeTransport, transport),
+        Effect.provideService(Metadata, { image: () => image } as MetadataService)
+      )
+    yield* apiOf(owning, 200)
+    const headers = { "if-none-match": "*", prefer: "keep-secrets", cookie: "a=b" }
+    const request = requestOf("PUT", "/api/v1/things/one", "{}", { headers })
+    yield* Effect.provideService(yield* apiOf(asking, 404), HttpServerRequest.HttpServerRequest, request)
+    expect(seen).toEqual(Array(2).fill(["*", "keep-secrets", undefined]))
+  }).pipe(Effect.scoped, Effect.runPromise))

@@ -17,6 +17,8 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     /** The `AdminCaller` whose rights hold on the node that answers; absent: a node asks for itself. */
     caller: Schema.optional(Schema.fromJsonString(Schema.Unknown)),
     traceparent: Schema.optional(Schema.String),
+    /** The HTTP headers that qualify a change, such as `if-none-match`. Release 0.10.0 ignores them. */
+    headers: Schema.optional(Schema.Record(Schema.String, Schema.String)),
     /** To be answered for the whole cluster. */
     isForwarded: Schema.optional(Schema.Boolean),
     /** The asking node can fetch a large or slow answer with `AdminAnswerPart`. */

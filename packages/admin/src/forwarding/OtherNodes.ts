@@ -18,6 +18,7 @@ import type { Responder } from "../http/dispatch.js"
 import { parseWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/cluster/BrokerNodes"
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
 import { groupsOf } from "@effectmq/metadata/core/placement/Groups"
 import { stateOf } from "@effectmq/cluster/placement/GroupControl"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -41,7 +42,8 @@ import { AdminError, errorResponse } from "../http/AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "../http/AdminSpans.js"
 import { withErrors } from "../AdminServer.js"
 import { forwardedBody } from "./forwardedBody.js"
-import { bodyOf, requestOf } from "./forwardedHttp.js"
+import { forPreviousRelease } from "./forPreviousRelease.js"
+import { bodyOf, conditionsOf, requestOf } from "./forwardedHttp.js"
 import { joinLongLists } from "./joinLists.js"
 import { type Answered, textOf } from "./longAnswers.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./nodeRequests.js"
@@ -67,8 +69,11 @@ const faultMsMax = 500
 const progressMsMax = 2_000
 
 /** What this node itself answers, refusals included. The answer is whole unless the request has `takesStream`. */
-const answerOf = (app: Api, { body, caller = administrator, method, takesStream, url }: Asked): Effect.Effect<Answered> => {
-  const request = requestOf(method, url, body)
+const answerOf = (
+  app: Api,
+  { body, caller = administrator, headers, method, takesStream, url }: Asked
+): Effect.Effect<Answered> => {
+  const request = requestOf(method, url, body, headers && { headers: { ...headers, "content-type": "application/json" } })
   const answered = (response: HttpServerResponse.HttpServerResponse): Effect.Effect<Answered> => {
     const long = Portion.longBodyOf(response)
     const first = long ? Portion.firstPortionOf(long) : Effect.promise(async () => ({ body: await bodyOf(response) }))
@@ -181,7 +186,10 @@ export const make = (
       Effect.map(Effect.timeoutOption(answer, waitMsMax), Option.getOrUndefined)
     /** Returns the first portion of the answer, for a caller that only passes it on. */
     const begin = (target: NodeTarget, asked: Asked) =>
-      Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent }))
+      Effect.flatMap(currentTraceparent, (traceparent) => {
+        const toTarget = (request: Asked) => send(target, { ...request, traceparent })
+        return isFinalized(metadata.image()) ? toTarget(asked) : forPreviousRelease(toTarget, asked)
+      })
     /** Returns the whole answer. One that breaks off counts as none. */
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> => {
       const completed = (first: Answered | undefined) =>
@@ -344,7 +352,8 @@ export const make = (
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const asked: Asked = { ...read, body: yield* body.text }
+      const headers = request.method === "GET" ? undefined : conditionsOf(request)
+      const asked: Asked = { ...read, body: yield* body.text, ...(headers && { headers }) }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
       if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {

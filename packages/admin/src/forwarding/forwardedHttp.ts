@@ -4,10 +4,16 @@
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 
-/** For a request that passes the guard, which looks at the socket for TLS. */
 interface ClientParts {
   readonly headers: Readonly<Record<string, string>>
-  readonly socket: object
+  /** For a request that passes the guard, which looks at the socket for TLS. */
+  readonly socket?: object
+}
+
+/** The headers without which a change would replace more than its caller wants. It is undefined if the request has none. */
+export const conditionsOf = ({ headers }: HttpServerRequest.HttpServerRequest): Readonly<Record<string, string>> | undefined => {
+  const given = ["if-match", "if-none-match", "prefer"].flatMap((name) => (name in headers ? [[name, headers[name]]] : []))
+  return given.length === 0 ? undefined : Object.fromEntries(given)
 }
 
 /** Its body can be read as text or JSON. */

@@ -37,6 +37,9 @@ export const byClientId = by<SessionSummary>(({ clientId }) => clientId)
 export const compareDelayed = (left: Pick<DelayedSummary, "dueMs" | "id">, right: Pick<DelayedSummary, "dueMs" | "id">): number =>
   left.dueMs - right.dueMs || left.id.length - right.id.length || (left.id < right.id ? -1 : left.id > right.id ? 1 : 0)
 
+/** Reads the parameter `after` of a page. */
+export const delayedPositionOf = (after: string) => ({ dueMs: Number.parseFloat(after), id: after.slice(after.indexOf(",") + 1) })
+
 const byDueTime: ListOrder = (left, right) => compareDelayed(left as DelayedSummary, right as DelayedSummary)
 
 export const subscribersListedMax = 25

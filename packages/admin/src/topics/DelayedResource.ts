@@ -11,7 +11,7 @@ import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { filterError, matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
 import type { DelayedQuery } from "@effectmq/schemas/admin/Queries"
-import { compareDelayed } from "../http/ListOrder.js"
+import { compareDelayed, delayedPositionOf } from "../http/ListOrder.js"
 import { audited, badRequest, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
 import { handle } from "../http/handle.js"
@@ -36,7 +36,7 @@ const positionOf = ({ entry: { dueMs, id }, suffix }: Found) => ({ dueMs, id: id
 const soonestIn = ({ after, filter, tenant: tenantId }: typeof DelayedQuery.Type, count: number) =>
   Effect.gen(function* () {
     const found: Array<Found> = []
-    const last = after === undefined ? undefined : { dueMs: Number.parseFloat(after), id: after.slice(after.indexOf(",") + 1) }
+    const last = after === undefined ? undefined : delayedPositionOf(after)
     let dueMsMax = Number.POSITIVE_INFINITY
     const cut = () => found.sort((left, right) => compareDelayed(positionOf(left), positionOf(right))).splice(count)
     for (const { delayed, suffix } of yield* storesOf(tenantId)) {

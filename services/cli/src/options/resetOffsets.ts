@@ -2,10 +2,10 @@
  * The options, the preview and the question of `group reset`, for Kafka's and RocketMQ's consumer groups.
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { confirmationOf, resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
+import { asConfirmed, confirmationOf, resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { type CliFailure, usage } from "../CliFailure.js"
+import { type CliFailure, failed, usage } from "../CliFailure.js"
 import { json, line, table } from "../output/Output.js"
 import { time } from "./UnitOptions.js"
 import { confirmLoss, yes } from "./confirmation.js"
@@ -83,5 +83,14 @@ export const resetOffsets = (
       return `${warning}.\n${previewText(changes)}`
     })
     yield* confirmLoss(options, loss)
-    yield* group.reset({ ...body, confirmed })
+    // A node of the previous release refuses the field, so the preview is compared here.
+    const compareAndReset = Effect.flatMap(group.preview(body), (planned) => {
+      const changes = asConfirmed(planned, confirmed)
+      return typeof changes === "string" ? failed(changes) : group.reset(body)
+    })
+    yield* Effect.catchIf(
+      group.reset({ ...body, confirmed }),
+      ({ message }) => message.startsWith("confirmed: is unexpected"),
+      () => compareAndReset
+    )
   })
