@@ -200,3 +200,16 @@ it("changes keep their old and new values over a crash, and no secret", { timeou
   ])
   expect(text + readFileSync(join(broker.dataDir, "changes"))).not.toMatch(/SECRET|argon/)
 })
+
+it("publishes over HTTP are in the audit log, and not among the recent changes", async () => {
+  const broker = await startInProcess({ "audit.enabled": true, "amqp.tcp.port": 0, "amqp.http.port": 0 })
+  onTestFinished(broker.stop)
+  await ask(broker, "PUT", "/topics/orders", {})
+  await ask(broker, "POST", "/publish", { topic: "doors/7", payload: "PRIVATE" })
+  await ask(broker, "POST", "/records/orders", { payload: "PRIVATE" })
+  await ask(broker, "POST", "/amqp/publish", { exchange: "amq.direct", routingKey: "k", payload: "PRIVATE", isText: true })
+  const { text } = await ask(broker, "GET", "/audit/changes")
+  expect(text).toMatch(/mqtt-publish.*doors\/7.*topic-produce.*amqp-publish/s)
+  expect(text).not.toContain("PRIVATE")
+  expect((await ask(broker, "GET", "/changes")).text).not.toMatch(/publish|produce/)
+})

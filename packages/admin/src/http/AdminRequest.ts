@@ -16,6 +16,7 @@ import type { JsonLimits } from "@effectmq/schemas/limits/JsonLimits"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/audit/AuditActor"
+import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
 import { type ChangedStates, changedValues } from "@effectmq/security/audit/core/changedValues"
 import { statesInMetadata } from "@effectmq/security/audit/core/statesInMetadata"
 import { type Budget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
@@ -27,7 +28,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { Stream } from "effect/Stream"
-import { AdminCaller } from "../AdminCaller.js"
+import { AdminCaller, type AdminCallerService } from "../AdminCaller.js"
 import { bodyText } from "./bodyText.js"
 import { fittedMax, publishCostBytes } from "./fittedLimits.js"
 import { firstPortionOf, type LazyFragment, responseOf } from "./Portion.js"
@@ -243,10 +244,16 @@ export const spaceOf = (
     )
   })
 
-/** For a request that carries data, such as a publish. It is not recorded as a change. */
-export const unaudited: Effect.Effect<void> = Effect.map(currentActor, (actor) => {
-  if (actor !== undefined) actor.isRecorded = true
-})
+const authorOf = ({ user }: AdminCallerService): string => (user === undefined ? "admin API" : `admin API, user ${user}`)
+
+/** Records a publish in the audit log. It is no change, so it does not push one out of the recent changes. */
+export const auditedPublish = (tenantId: string, action: string, target: string, detail?: string): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    const actor = yield* currentActor
+    if (actor !== undefined) actor.isRecorded = true
+    const by = authorOf(yield* AdminCaller)
+    ;(yield* AuditTrail)?.record("changes", { kind: "admin-change", tenant: tenantId, by, action, target, detail })
+  })
 
 /**
  * Records a change that was made through the API. `detail` says in words what the object is now. `states` are needed only for objects that
@@ -260,8 +267,7 @@ export const audited = (
   states?: ChangedStates
 ): Effect.Effect<void, never, Audit | Metadata> =>
   Effect.gen(function* () {
-    const { user } = yield* AdminCaller
-    const by = user === undefined ? "admin API" : `admin API, user ${user}`
+    const by = authorOf(yield* AdminCaller)
     const span = yield* CurrentSpan
     const actor = yield* currentActor
     if (actor !== undefined) actor.isRecorded = true

@@ -3,7 +3,7 @@
  */
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { callerPermissions } from "../callers/CallerRights.js"
-import { AdminError, badRequest, done, publishBytesMax, tenant } from "../http/AdminRequest.js"
+import { AdminError, auditedPublish, badRequest, done, publishBytesMax, tenant } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { publishAsCaller } from "./publishAsCaller.js"
@@ -29,6 +29,7 @@ export const handlers = [
       return yield* new AdminError({ status: 413, error: "BodyTooLarge", message })
     }
     yield* publishAsCaller(tenantId, permissions, { to: "mqtt", topic, qos, retain, expirySeconds }, content)
+    yield* auditedPublish(tenantId, "mqtt-publish", topic)
     return done
   })
 ]

@@ -12,7 +12,7 @@ import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../AdminCaller.js"
 import { callerClientId } from "../callers/CallerRights.js"
-import { AdminError, unaudited } from "../http/AdminRequest.js"
+import { AdminError } from "../http/AdminRequest.js"
 
 const errorByCode = {
   unavailable: { status: 503, error: "Unavailable" },
@@ -40,7 +40,7 @@ export const publishAsCaller = Effect.fnUntraced(function* (
   const failure = yield* awaitCallback<PublishFailure | undefined>((resume) =>
     publisher.publish(sender, destination, content, (result) => resume(Effect.succeed(result)))
   )
-  if (failure === undefined) return yield* unaudited
+  if (failure === undefined) return
   const kind = failure.isOutcomeUnknown === true ? outcomeUnknown : errorByCode[failure.code]
   return yield* new AdminError({ ...kind, message: failure.reason })
 })

@@ -8,7 +8,7 @@ import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { AdminError, audited, unaudited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, auditedPublish, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
@@ -139,7 +139,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
     context.counters.unroutable++
     noteUnroutable(context, own, exchange.name, original.routingKey)
   }
-  yield* unaudited
+  yield* auditedPublish(tenantId, "amqp-publish", exchange.name, `routing key ${original.routingKey}`)
   return ok({ routed: isRouted })
 })
 
