@@ -298,6 +298,23 @@ describe("the server", () => {
     expect(JSON.parse(stdout)).toMatchObject({ id: "abc", result: { isError: false } })
   })
 
+  it("counts a connector's lag as backlog", async () => {
+    await api("PUT", "topics/unsent", { partitions: 1 })
+    await api("POST", "records/unsent", { payload: "one" })
+    await api("PUT", "connectors/late", {
+      type: "webhook",
+      url: "http://127.0.0.1:1",
+      topic: "unsent",
+      start: "earliest",
+      isPaused: true
+    })
+    onTestFinished(() => api("DELETE", "connectors/late"))
+    const { answer } = await connect()
+    await expect
+      .poll(async () => (await answer("backlog")).backlog)
+      .toContainEqual({ kind: "connector", name: "late", messages: 1 })
+  })
+
   it("limits concurrent calls, passes on a stale mark, and reports a lost broker", async () => {
     const waiting: Array<ServerResponse> = []
     const slow = createServer((_, response) => void waiting.push(response)).listen(0, "127.0.0.1")
@@ -307,9 +324,10 @@ describe("the server", () => {
     const running = Promise.all(Array.from({ length: 16 }, () => answer("backlog")))
     await expect.poll(() => waiting.length).toBe(16)
     expect(await error("backlog")).toContain("16 calls are already running")
+    slow.removeAllListeners("request").on("request", (_, response) => response.end("[]"))
     for (const response of waiting) response.setHeader(staleHeader, "no majority").end("[]")
     expect(await running).toEqual(Array(16).fill({ stale: "no majority", backlog: [] }))
-    slow.on("request", ({ socket }) => socket.destroy())
+    slow.removeAllListeners("request").on("request", ({ socket }) => socket.destroy())
     expect(await error("backlog")).toContain("no broker answers")
   })
 })

@@ -10,6 +10,7 @@ import { TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import { Status } from "@effectmq/schemas/admin/Status"
 import { stringifyExact } from "@effectmq/schemas/json/ExactJson"
 import { isLagKnown } from "@effectmq/schemas/admin/isLagKnown"
+import { largestBacklogs } from "@effectmq/schemas/admin/largestBacklogs"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Struct from "effect/Struct"
@@ -226,11 +227,30 @@ const mirrors = catalogTool({
     }))
 })
 
+/** A broker can be composed without rules or mirrors. */
+const ifServed = <A>(list: Effect.Effect<A, CliFailure>) =>
+  Effect.catchIf(
+    list,
+    ({ status }) => status === 404,
+    () => Effect.undefined
+  )
+
 const backlog = makeTool({
   name: "backlog",
-  description: "Lists the MQTT sessions, AMQP queues, and Kafka and RocketMQ consumer groups with the most waiting messages.",
+  description:
+    "Lists the MQTT sessions, AMQP queues, Kafka and RocketMQ consumer groups, rules, connectors and mirrors with the most waiting " +
+    "messages. With isPartial, there may be more messages than are counted.",
   input: Schema.Struct({ limit: limitField }),
-  run: (target, { limit = limitDefault }) => Effect.all({ backlog: call(target, "GET /backlog", { query: { limit } }) })
+  run: (target, { limit = limitDefault }) =>
+    Effect.map(
+      Effect.all({
+        backlog: call(target, "GET /backlog", { query: { limit } }),
+        rules: ifServed(call(target, "GET /rules")),
+        connectors: ifServed(call(target, "GET /connectors")),
+        mirrors: ifServed(call(target, "GET /mirrors"))
+      }),
+      (lists) => ({ backlog: largestBacklogs(lists, limit) })
+    )
 })
 
 const readRecords = makeTool({
