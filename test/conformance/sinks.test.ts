@@ -6,6 +6,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { type AddressInfo, createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { framed } from "@effectmq/registry/payloads/Frame"
 import { parquetReadObjects } from "hyparquet"
@@ -145,6 +146,27 @@ it("an Elasticsearch connector uses index until the server demands create, whate
   expect(taken[0].url).toContain("items.*.error")
 })
 
+it("a change that keeps a connector's secrets cannot send them to another address", async () => {
+  const [{ host }, other] = [await webhookServer(), await webhookServer()]
+  const change = (name: string, body: object) =>
+    fetch(`http://127.0.0.1:${sender.adminPort}/api/v1/connectors/${name}`, {
+      method: "PUT",
+      headers: { "content-type": "application/json", prefer: "keep-secrets" },
+      body: JSON.stringify(body)
+    }).then(({ status }) => status)
+  await sender.connect("hook", { type: "webhook", url: `http://${host}/path`, headers: { authorization: "sesame" } }, [{}])
+  await sender.connect("bridge", { type: "kafka", url: `kafka://ann:sesame@${host}`, remoteTopic: "far", isPaused: true }, [{}])
+  const [hook, bridge] = await Promise.all(
+    ["hook", "bridge"].map(async (name) => (await sender.admin.call("GET", `connectors/${name}`)).options)
+  )
+  expect([
+    await change("hook", { ...hook, url: `http://${other.host}` }),
+    await change("bridge", { ...bridge, brokers: [other.host] }),
+    await change("hook", { ...hook, timeoutSeconds: 5 }),
+    await change("hook", { ...hook, url: `http://${other.host}`, headers: { authorization: "new" } })
+  ]).toEqual([400, 400, 200, 200])
+})
+
 it("a timestamp-millis is text, and a number with int()", async () => {
   const { host, taken } = await webhookServer()
   const schema = JSON.stringify({ type: "long", logicalType: "timestamp-millis" })
@@ -232,6 +254,56 @@ describe("a shovel", () => {
     await sender.admin.countersReach("connectors/lost", { deadLetters: 1 })
     const [{ headers }] = (await sender.admin.call("GET", "topics/connector.lost.dead/records?partition=0&from=0")).records
     expect(headers.slice(0, 2).map(({ value }: { value: string }) => value)).toEqual(["a/b", "m"])
+  })
+
+  describe("that reads a queue, and sends its dead letters again,", () => {
+    const resend = (name: string, beforeOffset: number) =>
+      sender.admin.ask("POST", `connector-dead-letters/${name}/resend`, { partition: 0, beforeOffset })
+
+    it("keeps a message's exchange and routing key, also if it is rejected once more", async () => {
+      const [far, near] = [await amqpAt(remote.amqpPort), await amqpAt(sender.amqpPort)]
+      await far.channel.assertQueue("again")
+      await far.channel.assertExchange("later", "fanout")
+      await far.channel.bindQueue("again", "later", "")
+      far.channel.publish("later", "a.b/c", Buffer.from("x"), { headers: { own: "1" } })
+      await far.channel.waitForConfirms()
+      await sender.admin.put("connectors/again", { type: "shovel", from: remoteQueue("again"), to: {} })
+      onTestFinished(() => sender.admin.call("DELETE", "connectors/again"))
+      await sender.admin.countersReach("connectors/again", { deadLetters: 1 })
+      expect((await resend("again", 1)).body).toMatchObject({ sent: 0, rejected: 1 })
+      const got = await near.consume("arrived")
+      await near.channel.assertExchange("later", "direct")
+      await near.channel.bindQueue("arrived", "later", "a.b/c")
+      expect((await resend("again", 2)).body).toMatchObject({ sent: 1, rejected: 0 })
+      await reaches(got, 1)
+      expect([String(got[0].content), got[0].properties.headers]).toEqual(["x", { own: "1" }])
+    })
+
+    it("joins the parts of a large one, and fails if it has to skip one", async () => {
+      const got = await (await amqpAt(sender.amqpPort)).consume("joined")
+      await sender.admin.put("connectors/parts", {
+        type: "shovel",
+        from: { queue: "parts" },
+        to: { queue: "joined" },
+        deadLetterTopic: "parts-dead"
+      })
+      onTestFinished(() => sender.admin.call("DELETE", "connectors/parts"))
+      const why = { "dead-letter-by": "connector parts", "dead-letter-source": "queue parts", "dead-letter-reason": "no" }
+      const store = (payload: string, part?: string, whole = "") => {
+        const ofPart = part && { "dead-letter-part": part, "dead-letter-crc32c": String(crc32c(Buffer.from(whole))) }
+        return sender.admin.call("POST", "records/parts-dead", { partition: 0, payload, headers: { ...why, ...ofPart } })
+      }
+      await store("ab", "1/2", "abcd")
+      await store("small")
+      await store("cd", "2/2", "abcd")
+      await store("ef", "1/2", "efgh")
+      expect(await resend("parts", 4)).toMatchObject({
+        status: 409,
+        body: { error: "NotAllSent", sent: 2, skipped: 1, nextOffset: 4 }
+      })
+      await reaches(got, 2)
+      expect(got.map(({ content }) => String(content))).toEqual(["abcd", "small"])
+    })
   })
 
   it("waits while its user may not write to the queue or the exchange that it names", async () => {

@@ -111,8 +111,8 @@ export const sinkSuite = (kind: string, senderOf: () => Sender, { learnsAddress,
         expect([(await resend()).status, numbersIn(await admin.records(dead))]).toEqual([503, [0, 2, 3, 4]])
         target.setReachable(true)
       }
-      expect((await resend()).body).toEqual({ sent: 2, rejected: 1, kept: 1, nextOffset: 4 })
-      expect((await resend()).body).toEqual({ sent: 0, rejected: 0, kept: 0, nextOffset: 4 })
+      expect((await resend()).body).toEqual({ sent: 2, rejected: 1, kept: 1, skipped: 0, nextOffset: 4 })
+      expect((await resend()).body).toEqual({ sent: 0, rejected: 0, kept: 0, skipped: 0, nextOffset: 4 })
       expect([await target.stored(), numbersIn(await admin.records(dead))]).toEqual([
         [1, 2, 3],
         [0, 4]

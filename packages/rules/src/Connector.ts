@@ -57,9 +57,14 @@ export interface Letter {
   readonly headers: ReadonlyArray<RecordHeader>
 }
 
+/** In a shovel's dead letter from a queue: the exchange that the message was published to. */
+export const exchangeHeader = "emq-exchange"
+
 export interface LogRecord extends Letter, Pick<ExportRecord, "partition" | "offset" | "timestampMs" | "encodedHeaders"> {
   /** Its MQTT topic in a bound topic, else the topic's name. */
   readonly topic: string
+  /** Where the message was published, if it is a dead letter from a queue. */
+  readonly address?: { readonly exchange: string; readonly routingKey: string }
 }
 
 export const fieldsOf = ({ key, offset, partition, timestampMs, topic }: LogRecord): Fields => ({

@@ -19,3 +19,6 @@ export const warningHeader = "effectmq-warning"
 
 /** Header of an answer that no majority of the cluster confirmed: why. */
 export const staleHeader = "effectmq-stale"
+
+/** The refusal of a resend that has skipped dead letters. Its body also has the fields of `Resent`. */
+export const notAllSent = "NotAllSent"

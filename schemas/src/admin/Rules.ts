@@ -73,8 +73,10 @@ export const Resent = Schema.Struct({
   sent: Schema.Int,
   /** These were rejected again, and are new dead letters. */
   rejected: Schema.Int,
-  /** These stay where they are: they belong to another job, or are parts of a message that is too large for one record. */
+  /** These belong to another job, and stay in the topic. */
   kept: Schema.Int,
+  /** These are the connector's own, but cannot be sent, and stay in the topic. If there are any, the answer is the refusal `NotAllSent`. */
+  skipped: Schema.Int,
   /** A request works for a few seconds. Until this is `beforeOffset`, the next one continues here. */
   nextOffset: Schema.Int
 })

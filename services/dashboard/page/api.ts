@@ -44,7 +44,9 @@ export class Refused extends Error {
     readonly status: number,
     message: string,
     /** The name by which programs know the refusal. */
-    readonly error?: string
+    readonly error?: string,
+    /** The whole body of the refusal. */
+    readonly answer?: unknown
   ) {
     super(message)
   }
@@ -121,7 +123,7 @@ export const call = async <A>(
   if (response.ok) return answer as A
   // Whoever signs in just now is told what was wrong.
   if (response.status === 401 && path[0] !== "sign-in") signInWanted.value = true
-  throw new Refused(response.status, refusalOf(response.status, answer), fieldsOf(answer).error)
+  throw new Refused(response.status, refusalOf(response.status, answer), fieldsOf(answer).error, answer)
 }
 
 /** The object at a path, or undefined if there is none. */

@@ -42,7 +42,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { connectorInWords } from "../definitions/core/connectorInWords.js"
 import { copyMarksOf } from "../definitions/core/copyMarks.js"
-import { withKeptSecrets, secretsIn, withoutSecrets } from "../definitions/core/secrets.js"
+import { divertsSecrets, secretsIn, withKeptSecrets, withoutSecrets } from "../definitions/core/secrets.js"
 import { NodeRules } from "../engine/NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
 import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
@@ -102,6 +102,8 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   // A placeholder must not be stored as the secret of a connector that was deleted meanwhile.
   const kept = keepsSecrets ? (before ?? (yield* found(connectors, tenantId, name))).value.options : undefined
   const { start, ...given } = yield* decodeBody(kept === undefined ? sent : withKeptSecrets(sent, kept))
+  if (kept !== undefined && divertsSecrets(sent, given, kept))
+    return yield* badRequest("a stored secret is not sent to a new address: enter each secret again, in place of its ***")
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
   const engine = yield* (yield* NodeRules).load
   yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))

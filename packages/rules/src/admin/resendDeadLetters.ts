@@ -9,18 +9,38 @@ import { handle } from "@effectmq/admin/http/handle"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { activeMirrorOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { notAllSent } from "@effectmq/schemas/admin/AdminError"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
 import { connectors, ownDeadLetterTopicOf } from "@effectmq/schemas/metadata/Connector"
-import { TopicReader } from "@effectmq/topics/TopicReader"
+import { decodedSizeOf, TopicReader } from "@effectmq/topics/TopicReader"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { outageOf } from "../Connector.js"
+import { Outage, outageOf } from "../Connector.js"
 import { NodeRules } from "../engine/NodeRules.js"
+import { lacksParts } from "../jobs/deadLetterParts.js"
 import { named } from "./jobs.js"
 
 /** No further batch begins after this time. */
 const workMs = 3000
 /** Another node waits ten seconds for the answer. */
 const answerMsMax = 8000
+
+/** The search for the other parts of a large dead letter ends after so many further records or bytes. */
+const searchLimits = { records: 32, bytes: 64 * 1024 * 1024 }
+
+/** Reads a batch, and then the missing parts of its dead letters. */
+const readBatch = Effect.fnUntraced(function* (reader: TopicReader, from: number, end: number, recordsMax: number) {
+  const first = yield* reader.read(from, { recordsMax })
+  const records = first.records.filter(({ offset }) => offset < end)
+  let { nextOffset } = first
+  const hasRoom = () => records.reduce((sum, record) => sum + decodedSizeOf(record), 0) < searchLimits.bytes
+  for (let reads = 0; reads < searchLimits.records && nextOffset < end && lacksParts(records) && hasRoom(); reads++) {
+    const further = yield* reader.read(nextOffset, { recordsMax: 1 })
+    records.push(...further.records.filter(({ offset }) => offset < end))
+    nextOffset = further.nextOffset
+  }
+  return { records, nextOffset: Math.min(end, nextOffset) }
+})
 
 const conflict = (message: string) => new AdminError({ status: 409, error: "Conflict", message })
 
@@ -44,7 +64,7 @@ export const resendDeadLetters = handle(ruleRoutes, "POST /connector-dead-letter
     return yield* notFound(`partition ${partition} of ${topic.name} has no leader at the moment: try again`)
 
   const isOwn = topic.name === ownDeadLetterTopicOf(name)
-  const counts = { sent: 0, rejected: 0, kept: 0 }
+  const counts = { sent: 0, rejected: 0, kept: 0, skipped: 0 }
   const resendAll = Effect.gen(function* () {
     const shard = yield* Effect.mapError(localShard, outageOf)
     if (shard === undefined) return beforeOffset
@@ -54,10 +74,10 @@ export const resendDeadLetters = handle(ruleRoutes, "POST /connector-dead-letter
     // A trim removes all earlier records, so none of them may be passed over.
     let offset = Math.max(isOwn ? 0 : fromOffset, shard.startOffset())
     while (offset < end && performance.now() < untilMs) {
-      const read = yield* Effect.mapError(reader.read(offset, { recordsMax: resend.recordsMax }), outageOf)
-      if (read.nextOffset === offset) return beforeOffset
-      yield* resend.send(read.records.filter((record) => record.offset < end))
-      offset = Math.min(end, read.nextOffset)
+      const read = yield* Effect.mapError(readBatch(reader, offset, end, resend.recordsMax), outageOf)
+      if (read.nextOffset === offset) return yield* Effect.fail(new Outage(`${topic.name} has an open transaction`))
+      yield* resend.send(read.records)
+      offset = read.nextOffset
       if (isOwn) yield* Effect.mapError(shard.trim(offset), outageOf)
     }
     return offset < end ? offset : beforeOffset
@@ -67,5 +87,7 @@ export const resendDeadLetters = handle(ruleRoutes, "POST /connector-dead-letter
     Effect.timeoutOrElse({ duration: answerMsMax, orElse: () => unavailable("the target does not answer in time") }),
     Effect.ensuring(Effect.suspend(() => audited(tenant, "connector-resend", name, `${counts.sent} messages`)))
   )
-  return ok({ ...counts, nextOffset })
+  if (counts.skipped === 0) return ok({ ...counts, nextOffset })
+  const message = `${counts.skipped} of the connector's records cannot be sent again, and stay in ${topic.name}`
+  return HttpServerResponse.setStatus(ok({ ...counts, nextOffset, error: notAllSent, message }), 409)
 })

@@ -9,10 +9,10 @@ import { streamTopicOf } from "@effectmq/messaging/topics/core/StreamTopic"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { type ConnectorOptions, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { TopicRecord } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
-import { attempt, type LogRecord, Outage, Refusal, type Sink } from "../Connector.js"
+import { attempt, exchangeHeader, type LogRecord, Outage, Refusal, type Sink } from "../Connector.js"
+import { joinParts } from "../jobs/deadLetterParts.js"
 import type { Job } from "../jobs/Job.js"
 import { Delivery } from "./Delivery.js"
 
@@ -21,7 +21,7 @@ export interface Resending {
   readonly topic: Topic
   /** The records will be removed from it, so those that cannot be sent must be stored again. */
   readonly isTrimmed: boolean
-  readonly counts: { sent: number; rejected: number; kept: number }
+  readonly counts: { sent: number; rejected: number; kept: number; skipped: number }
 }
 
 interface Letter extends LogRecord {
@@ -41,7 +41,7 @@ const letterOf = (job: Job, options: ConnectorOptions, { topicId }: Topic, recor
   const { headers, key, timestampMs, value } = record
   const added = headers.slice(-addedHeaders.length)
   const [by, source = ""] = added.map((header) => headerText(header.value))
-  // The parts of a large message have further headers behind these.
+  // A part that could not be joined has further headers behind these.
   if (by !== `connector ${job.name}` || addedHeaders.some((name, at) => added[at]?.name !== name)) return undefined
   const [, name = "", partition = 0, offset = record.offset] = /^([\w.-]+)\/(\d+)\/(\d+)$/.exec(source) ?? []
   const letter = {
@@ -52,8 +52,12 @@ const letterOf = (job: Job, options: ConnectorOptions, { topicId }: Topic, recor
   const keyText = streamKeyOf(record)
   if (options.type === "kafka" && options.intoTopic !== undefined)
     return { ...letter, destination: { to: "topic", topic: options.intoTopic, key } }
-  if (options.type === "shovel" && source.startsWith("queue "))
-    return { ...letter, key: undefined, topic: topicOfKey(keyText ?? "") }
+  if (options.type === "shovel" && source.startsWith("queue ")) {
+    // Release 0.10.0 did not store the exchange. A guess could send the message to no queue.
+    const exchange = headerText(headers.findLast((header) => header.name === exchangeHeader)?.value)
+    if ((options.to.queue ?? options.to.exchange ?? exchange) === undefined) return undefined
+    return { ...letter, address: { exchange: exchange ?? "", routingKey: key?.toString() ?? "" } }
+  }
   if (options.type === "mqtt" && name !== sentTopicOf(job.name, options)) {
     // A received message has its remote topic as the source, and its local topic as the key.
     return keyText?.endsWith(source) === true ? { ...letter, destination: { to: "mqtt", topic: keyText } } : undefined
@@ -117,7 +121,8 @@ export const openResending = (
 
   const keep = ({ headers, key, partition, timestampMs, value }: TopicRecord) =>
     attempt(async () => {
-      counts.kept++
+      const by = headerText(headers.findLast(({ name }) => name === addedHeaders[0])?.value)
+      counts[by === `connector ${job.name}` ? "skipped" : "kept"]++
       if (!isTrimmed) return
       const sender = { tenant: job.tenant, clientId: job.sender.clientId, cause: "dead-letter" } as const
       const content = { payload: value, headers, timestampMs, isDurable: true }
@@ -130,10 +135,11 @@ export const openResending = (
     /** Fails at the first outage, without a retry. */
     send: (records: ReadonlyArray<TopicRecord>): Effect.Effect<void, Outage> =>
       Effect.gen(function* () {
-        const letters = records.map((record) => letterOf(job, options, topic, record))
+        const joined = joinParts(records)
+        const letters = joined.map(({ whole }) => letterOf(job, options, topic, whole))
         yield* Effect.forEach(batchesOf(letters.filter((letter) => letter !== undefined)), deliver, { discard: true })
         yield* Effect.forEach(
-          records.filter((_, at) => letters[at] === undefined),
+          joined.flatMap(({ stored }, at) => (letters[at] === undefined ? stored : [])),
           keep,
           { discard: true }
         )

@@ -87,7 +87,11 @@ export const ConnectorForm = ({ edited, done }: { readonly edited?: ConnectorVie
           defaultValue={rest}
         />
       </Form>
-      {edited && <p class="quiet">Secrets are shown as ***. An option that you leave as it is keeps its secret.</p>}
+      {edited && (
+        <p class="quiet">
+          Secrets are shown as ***. An option that you leave as it is keeps its secret, unless you change an address.
+        </p>
+      )}
     </More>
   )
 }

@@ -1,15 +1,20 @@
 /**
  * The dead letters of a connector: a link to them, and a button that sends them to its target again.
  */
+import { notAllSent } from "@effectmq/schemas/admin/AdminError"
 import type { ConnectorView, Resent } from "@effectmq/schemas/admin/Rules"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { useResult } from "../action.js"
 import { tenant } from "../address.js"
-import { call } from "../api.js"
+import { call, Refused } from "../api.js"
 import { Act } from "../ask.js"
 import { useLive } from "../live.js"
 import { count, short } from "../text.js"
 import { NameLink, Problem } from "../ui.js"
+
+/** A request that has skipped records has also sent others, and says where to continue. */
+const countsOf = (error: unknown): Promise<Resent> =>
+  error instanceof Refused && error.error === notAllSent ? Promise.resolve(error.answer as Resent) : Promise.reject(error)
 
 /** Sends the dead letters up to these end offsets, which the question has counted. */
 const resend = async (name: string, partitions: ReadonlyArray<TopicPartition>): Promise<string> => {
@@ -18,19 +23,24 @@ const resend = async (name: string, partitions: ReadonlyArray<TopicPartition>): 
   for (const { endOffset, partition, startOffset } of partitions) {
     for (let fromOffset = startOffset; fromOffset < endOffset; fromOffset = answers[answers.length - 1].nextOffset) {
       const body = { partition, fromOffset, beforeOffset: endOffset }
-      answers.push(await call<Resent>(["connector-dead-letters", name, "resend"], { method: "POST", query, body }))
+      answers.push(
+        await call<Resent>(["connector-dead-letters", name, "resend"], { method: "POST", query, body }).catch(countsOf)
+      )
     }
   }
-  const [sent, rejected, kept] = (["sent", "rejected", "kept"] as const).map((key) =>
+  const [sent, rejected, kept, skipped] = (["sent", "rejected", "kept", "skipped"] as const).map((key) =>
     answers.reduce((sum, one) => sum + one[key], 0)
   )
-  return [
+  const report = [
     `Sent ${count(sent, "message")}.`,
     rejected > 0 && `The target rejected ${count(rejected, "message")} again.`,
-    kept > 0 && `Left out ${count(kept, "record")} of other jobs or of very large messages.`
+    kept > 0 && `Left out ${count(kept, "record")} of other jobs.`
   ]
     .filter(Boolean)
     .join(" ")
+  if (skipped > 0)
+    throw new Error(`${count(skipped, "record")} of this connector cannot be sent, and stayed in the topic. ${report}`)
+  return report
 }
 
 export const DeadLetters = ({ connector: { name, options } }: { readonly connector: ConnectorView }) => {

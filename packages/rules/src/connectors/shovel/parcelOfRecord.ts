@@ -26,7 +26,7 @@ const fieldNameOf = (stored: string): string | undefined => {
 }
 
 /** With `isKeyed`, the record's key is the routing key. Otherwise its MQTT topic is. */
-export const parcelOfRecord = ({ headers, key, timestampMs, topic, value }: LogRecord, isKeyed: boolean): Parcel => {
+export const parcelOfRecord = ({ address, headers, key, timestampMs, topic, value }: LogRecord, isKeyed: boolean): Parcel => {
   const properties: Record<string, unknown> = { deliveryMode: 2, timestamp: Math.max(0, Math.floor(timestampMs / 1000)) }
   const valuesByName = new Map<string, Array<unknown>>()
   for (const header of headers) {
@@ -40,11 +40,11 @@ export const parcelOfRecord = ({ headers, key, timestampMs, topic, value }: LogR
     if (name !== undefined && valuesByName.get(name)?.push(field) === undefined) valuesByName.set(name, [field])
   }
   // A routing key cannot hold every key, and a queue's name replaces it.
-  if (key !== undefined) valuesByName.set("x-record-key", [fieldOf(key)])
+  if (key !== undefined && address === undefined) valuesByName.set("x-record-key", [fieldOf(key)])
   if (value === undefined) valuesByName.set("x-record-tombstone", [true])
   // A table has each name once, so the values of a repeated header become an array.
   const table = Object.fromEntries(Array.from(valuesByName, ([name, values]) => [name, values.length === 1 ? values[0] : values]))
   const routingKey = keyOfTopic((isKeyed ? headerText(key) : undefined) || topic)
   const content = { payload: value ?? empty, headers, isDurable: true, amqp: { ...properties, headers: table } }
-  return { exchange: "", routingKey, content }
+  return { exchange: "", routingKey, ...address, content }
 }

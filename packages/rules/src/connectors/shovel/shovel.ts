@@ -12,7 +12,7 @@ import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { ConsumeMessage } from "amqplib"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
-import { attempt, Backpressure, type Connector, Outage } from "../../Connector.js"
+import { attempt, Backpressure, type Connector, exchangeHeader, Outage } from "../../Connector.js"
 import { consumeQueue } from "../../delivery/consumeQueue.js"
 import { Delivery, type DeliveryOptions } from "../../delivery/Delivery.js"
 import type { Job } from "../../jobs/Job.js"
@@ -118,8 +118,9 @@ const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequ
     progress.isIdle = false
     const options: DeliveryOptions<Taken> = {
       send: (some, outcomes) => attempt(() => send(some, ({ parcel }) => parcel, outcomes)),
-      storeDeadLetter: ({ parcel: { content, routingKey } }, { reason, summary }) => {
-        const letter = { key: Buffer.from(routingKey), value: content.payload, headers: content.headers }
+      storeDeadLetter: ({ parcel: { content, exchange, routingKey } }, { reason, summary }) => {
+        const headers = [...content.headers, { name: exchangeHeader, value: exchange }]
+        const letter = { key: Buffer.from(routingKey), value: content.payload, headers }
         return job.reject(letter, `queue ${from.queue ?? from.exchange}`, reason, summary)
       },
       onSettled: (settled) => {

@@ -106,6 +106,24 @@ const restored = (given: unknown, shown: unknown, stored: unknown): unknown => {
 export const withKeptSecrets = (given: unknown, stored: ConnectorOptions): unknown =>
   restored(given, withoutSecrets(stored), stored)
 
+/** The addresses that get secrets from other options. Each URL of a shovel has its own secret, which no other address gets. */
+const recipientsOf = (options: ConnectorOptions): unknown => {
+  switch (options.type) {
+    case "shovel":
+      return []
+    case "kafka":
+      return [options.url, options.brokers, options.tokenUrl]
+    case "parquet":
+      return [options.s3?.endpoint, options.azure?.endpoint, options.iceberg?.catalog, options.iceberg?.oauthUrl]
+    default:
+      return [options.url]
+  }
+}
+
+/** Whether a caller who does not know a secret would have it sent to another address. `changed` is `given` with the kept secrets. */
+export const divertsSecrets = (given: unknown, changed: ConnectorOptions, stored: ConnectorOptions): boolean =>
+  JSON.stringify(given).includes(hidden) && JSON.stringify(recipientsOf(changed)) !== JSON.stringify(recipientsOf(stored))
+
 export const referencesIn = (options: ConnectorOptions): ReadonlyArray<SecretReference> => {
   const found = new Map<string, SecretReference>()
   mapSecrets(options, (value) => {
