@@ -320,6 +320,20 @@ describe.runIf(canRun)("the dashboard", () => {
     expect(await (await api("tenants/shop")).json()).toMatchObject({ connectionsMax: 5 })
   })
 
+  it("shows the usage of the busiest tenants beside their limits, whichever tenant is selected", async () => {
+    const idle = Array.from({ length: 200 }, (_, at) => `a-${at}`)
+    await open("usage")
+    const present = page.getByRole("region", { name: "Present use" })
+    await present.getByRole("row", { name: /^shop/ }).getByText("0 of 777").waitFor()
+    expect(await page.getByRole("heading", { level: 1 }).textContent()).toBe("Usage")
+    await Promise.all(idle.map((name) => api(`tenants/${name}`, "PUT", {})))
+    await api("amqp/publish?tenant=shop", "POST", { exchange: "amq.topic", routingKey: "t", payload: "12345", isText: true })
+    await page.getByText("200 busiest of 202 tenants").waitFor()
+    await page.getByRole("region", { name: "Totals" }).getByRole("row", { name: /^shop/ }).getByText("5 B").waitFor()
+    expect(await present.getByRole("row").count()).toBe(201)
+    await Promise.all(idle.map((name) => api(`tenants/${name}`, "DELETE")))
+  })
+
   it("keeps working when the tenant that it shows is deleted", async () => {
     await page.getByRole("combobox", { name: /^Tenant/ }).selectOption("shop")
     await open("access")
@@ -388,5 +402,9 @@ describe.runIf(canRun)("the dashboard", () => {
     await own.getByText("Add a user").waitFor()
     expect(await own.getByRole("alert").count()).toBe(0)
     expect(await own.getByRole("link", { name: "Nodes" }).count()).toBe(0)
+    await own.getByRole("link", { name: "Usage" }).click()
+    const totals = own.getByRole("region", { name: "Totals" })
+    await totals.getByRole("row", { name: /^acme/ }).waitFor()
+    expect(await totals.getByRole("row").count()).toBe(2)
   })
 })

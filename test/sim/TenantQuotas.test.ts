@@ -150,6 +150,40 @@ it("admits exactly the quota of connections when all nodes and two protocols are
   })
 }, 120_000)
 
+// One of the three nodes grants the tenant's connections.
+it.each([0, 1, 2])(
+  "admits clients up to the quota while node %i is cut off, and is exact again afterwards",
+  (lost) => {
+    const shop = new Shop(3)
+    const { network, nodes } = shop.run
+    return shop.simulate({ connectionsMax: 4 }, async () => {
+      const others = range(3).filter((at) => at !== lost)
+      network.partition(
+        [nodes[lost].process],
+        others.map((at) => nodes[at].process)
+      )
+      const admitted: Array<MqttConnection> = []
+      // The first clients come before the node is fenced, and may have their session on it.
+      for (const at of range(16)) {
+        await shop.mqtt(others[at % 2]).then(
+          (client) => admitted.push(client),
+          () => undefined
+        )
+        await shop.sleep(500)
+      }
+      expect(admitted).toHaveLength(4)
+
+      network.heal()
+      await shop.settled()
+      for (const client of admitted) client.close()
+      await shop.until("no connection is counted", () => range(3).every((at) => shop.usage(at)?.connections === 0))
+      const tried = await Promise.allSettled(range(12).map((at) => shop.mqtt(at)))
+      expect(tried.filter(({ status }) => status === "fulfilled")).toHaveLength(4)
+    })
+  },
+  120_000
+)
+
 it("holds all nodes and ways of publishing to one rate, and lets them go when it is removed", () => {
   const shop = new Shop(3)
   return shop.simulate({ publishMessagesPerSecondMax: 20 }, async () => {

@@ -1,5 +1,6 @@
 /** Definitions through `Metadata` and `Controller`. */
 import { definitionKind } from "@effectmq/schemas/metadata/Definition"
+import { deletedTenants } from "@effectmq/schemas/metadata/DeletedTenant"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
@@ -74,6 +75,8 @@ it("tells a follower of its kind alone, and of what goes with a tenant", () =>
       yield* change("acme", [put(numbers, "n", 2), put(notes, "b", { text: "x" })])
       yield* controller.submit(command("DeleteTenant", { tenant: "acme" }))
       expect(seen).toEqual([[[undefined, 1]], [[1, 2]], [[2, undefined]]])
-      expect(metadata.image().definitions).toMatchObject({ size, length })
+      const { definitions } = metadata.image()
+      const record = definitions.setOf(deletedTenants.kind, tenant)
+      expect(definitions).toMatchObject({ size: size + 1, length: length + record.length })
     })
   ))

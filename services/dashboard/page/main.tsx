@@ -54,9 +54,10 @@ const App = () => {
     heading: title = inMenu,
     page: Page,
     changes = "operator",
-    isOfCluster = false
+    isOfCluster = false,
+    showsAllTenants = false
   } = all.find((place) => place.path === path) ?? all[0]!
-  const tenant = isOfCluster ? undefined : namedTenant()
+  const tenant = isOfCluster || showsAllTenants ? undefined : namedTenant()
   const isFirst = useRef(true)
   useEffect(() => {
     document.title = [title, tenant, "EffectMQ"].filter(Boolean).join(" · ")

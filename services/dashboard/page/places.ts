@@ -41,6 +41,8 @@ export interface Route {
   readonly changes?: "administrator" | "anybody"
   /** Closed to a role that is limited to one tenant. */
   readonly isOfCluster?: boolean
+  /** Shows every tenant that the caller may see, whichever is selected. */
+  readonly showsAllTenants?: boolean
 }
 
 /** What the field above the menu leads to. */
@@ -64,7 +66,7 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "mirrors", title: "Mirrors", page: Mirrors, changes: "administrator" },
       { path: "access", title: "Access", page: Access, changes: "administrator" },
       { path: "tenants", title: "Tenants", page: Tenants, changes: "administrator", isOfCluster: true },
-      { path: "usage", title: "Usage", page: TenantUsage },
+      { path: "usage", title: "Usage", page: TenantUsage, showsAllTenants: true },
       { path: "settings", title: "Settings", page: Settings, changes: "administrator", isOfCluster: true }
     ]
   },

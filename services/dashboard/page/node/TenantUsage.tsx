@@ -41,12 +41,27 @@ const totals = [
   { head: "Since", cell: (each: Usage) => date(each.sinceMs) }
 ]
 
+const rowsMax = 200
+
+/** The tenants that publish most now, or else have published most. They keep their order, so that rows do not jump. */
+const busiestOf = (all: ReadonlyArray<Usage>): ReadonlyArray<Usage> => {
+  const ranked = all.toSorted((a, b) => b.publishMessagesPerSecond - a.publishMessagesPerSecond || b.messagesIn - a.messagesIn)
+  const shown = new Set(ranked.slice(0, rowsMax))
+  return all.filter((each) => shown.has(each))
+}
+
 export const TenantUsage = () => {
   const usage = useLive<ReadonlyArray<Usage>>(["usage"])
-  const shared = { items: usage.data, id: (each: Usage) => each.tenant, none: "No tenants." }
+  const count = usage.data?.length ?? 0
+  const shared = { items: usage.data && busiestOf(usage.data), id: (each: Usage) => each.tenant, none: "No tenants." }
   return (
     <>
       <Problem of={usage} />
+      {count > rowsMax ? (
+        <p class="quiet">
+          These are the {rowsMax} busiest of {number(count)} tenants. <code>effectmq tenant usage</code> lists all.
+        </p>
+      ) : null}
       <h2>Present use</h2>
       <Table<Usage> label="Present use" columns={present} {...shared} />
       <h2>Totals</h2>
