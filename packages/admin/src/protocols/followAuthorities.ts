@@ -7,7 +7,6 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { tenantAuthorities } from "@effectmq/schemas/metadata/TenantAuthority"
 import { ownerChangeOf } from "@effectmq/security/authentication/certificateTenant"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 
 /** A revocation also drops the client's will. A client that has only moved connects again. */
 const reasonByChange = { withdrawn: "certificate-revoked", moved: "closed-by-broker" } as const
@@ -16,9 +15,8 @@ export const followAuthorities = Effect.fnUntraced(function* (
   listeners: ReadonlyArray<Pick<BoundListener, "reviewCertificates">>
 ) {
   const reviews = listeners.flatMap(({ reviewCertificates }) => reviewCertificates ?? [])
-  // Only the metadata can give an authority to a tenant.
-  const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
-  if (metadata === undefined || reviews.length === 0) return
+  if (reviews.length === 0) return
+  const metadata = yield* Metadata
   const { kind } = tenantAuthorities
   const stop = metadata.onChange(({ after, before }) => {
     if (after.definitions.setOf(kind, defaultTenant) === before.definitions.setOf(kind, defaultTenant)) return
