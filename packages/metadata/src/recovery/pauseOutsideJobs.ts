@@ -5,6 +5,7 @@
 import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
 import { type ConnectorOptions, connectors } from "@effectmq/schemas/metadata/Connector"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { isFinalized } from "../core/cluster/compatibility.js"
 import { type Defined, list } from "../core/image/definitionReads.js"
 import type { Image } from "../core/image/Image.js"
 
@@ -22,7 +23,8 @@ export const pauseOutsideJobs = (image: Image) => [
     .map((one) =>
       put(connectors.kind, one, { ...one.value, options: { ...one.value.options, isPaused: true }, isPausedByRestore: true })
     ),
-  ...list(image, clusterMirrors)
+  // The previous release has no paused mirrors. A mirror that goes on only reads from its source.
+  ...(isFinalized(image) ? list(image, clusterMirrors) : [])
     .filter(({ value }) => value.ending === undefined)
     .map((one) => put(clusterMirrors.kind, one, { ...one.value, isPausedByRestore: true }))
 ]
