@@ -1,6 +1,6 @@
 /**
  * Every suite of the repository. Run all with `vitest run --config vitest.workspace.ts`, those of one workspace or one ring of `test/` with
- * `--project <name>`. Imports between packages resolve to their TypeScript sources (the condition `source`), so unit tests need no build; the
+ * `--project <name>`. Imports between packages resolve to their TypeScript sources (the condition `@effectmq/source`), so unit tests need no build; the
  * suites that start the real process do. `npm test` builds first and sets TEST_COMPILED. Node then loads the compiled files itself, which
  * saves transforming two thousand sources for each project. The exports of a compiled module cannot be replaced, so tests spy on objects.
  *
@@ -16,7 +16,7 @@ import { isExtendedRun, isExtendedSuite, isFull, isQuickSuite, isSafetyRun, safe
 
 const root = fileURLToPath(new URL(".", import.meta.url))
 const isCompiled = process.env.TEST_COMPILED === "1"
-const conditions = [...(isCompiled ? [] : ["source"]), "node", "development|production"]
+const conditions = [...(isCompiled ? [] : ["@effectmq/source"]), "node", "development|production"]
 
 /** Resolves a test's relative import of a source file to the compiled file, so that each module is loaded once. */
 const compiledFiles: Plugin = {

@@ -48,7 +48,7 @@ export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts"
     format: "esm",
     platform: "node",
     target: "node26",
-    conditions: ["source"],
+    conditions: ["@effectmq/source"],
     sourcemap: "inline",
     // Stack traces need only the positions, and Node reads the whole map at every start.
     sourcesContent: false,

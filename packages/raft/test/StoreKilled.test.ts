@@ -28,7 +28,7 @@ beforeAll(async () => {
     bundle: true,
     platform: "node",
     format: "cjs",
-    conditions: ["source"],
+    conditions: ["@effectmq/source"],
     logLevel: "error",
     logOverride: { "empty-import-meta": "silent" }
   })
