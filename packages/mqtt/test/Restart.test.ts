@@ -121,7 +121,12 @@ describe("a retained message in flight at QoS 2", () => {
     const world = await begin()
     await Effect.runPromise(world.shard("__retained/0").trim(1))
     const find = () => ({ done: message === undefined, wait: () => false, next: () => ({ message }) })
-    return world.crash(0, { retained: { find }, lastEvents: {}, setWill: () => {}, clientCame: () => {} } as unknown as SpacePeers)
+    return world.crash(0, {
+      retained: { find },
+      lastEvents: {},
+      setWill: () => {},
+      clientCame: () => {}
+    } as unknown as SpacePeers)
   }
 
   it("counts with its own size once its owner has sent it", async () => {

@@ -6,7 +6,11 @@ import { MqttWorld } from "./support/MqttWorld.js"
 it("the keeper's copy and the published will name the same connection, and a report of an earlier one cancels nothing", async () => {
   const kept: Array<number> = []
   const setWill: SpacePeers["setWill"] = (_, will) => void (will && kept.push(will.message.publishedAtMs))
-  const world = await (await MqttWorld.make()).crash(0, { setWill, lastEvents: {}, clientCame: () => {} } as unknown as SpacePeers)
+  const world = await (await MqttWorld.make()).crash(0, {
+    setWill,
+    lastEvents: {},
+    clientCame: () => {}
+  } as unknown as SpacePeers)
   const { registry, space } = world.tenant
   const publish = vi.spyOn(space, "publish").mockReturnValue(0)
   const will = { topic: "wills", payload: Buffer.from("gone") }

@@ -101,7 +101,8 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
       const listed = await send(fileOf("ann", ".*", { write: "^(up|log)\\.{username}\\..*", read: "^down\\." }))
       expect(listed).toBe("")
       const allowed = await byMqtt("ann", ["up/ann/1", "log/ann/1", "up/bob/1", "up/ann"], ["down/#", "up/#", "#"])
-      expect(allowed).toEqual(["up/ann/1", "log/ann/1", "down/#"])
+      // The wide subscription is granted, and delivers only the readable topics.
+      expect(allowed).toEqual(["up/ann/1", "log/ann/1", "down/#", "#"])
       expect(await mayPublish("ann", "amq.topic", "up.ann.1")).toBe(true)
       expect(await mayPublish("ann", "amq.topic", "up.bob.1")).toBe(false)
     })

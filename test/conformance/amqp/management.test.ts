@@ -79,7 +79,7 @@ describe("the management API", () => {
     )
     expect((await boss("PUT", "queues/%2F/audited", {})).status).toBe(201)
     const changes = await fetch(`${broker.adminUrl}/api/v1/changes`, { headers: { authorization: `Bearer ${token}` } })
-    expect(await changes.text()).toMatch(/admin API, user b"[^}]*audited|audited[^}]*admin API, user b"/)
+    expect(await changes.json()).toContainEqual(expect.objectContaining({ by: "admin API, user b", target: "audited" }))
     await admin("PUT", "users/v", { password: "another", tags: "monitoring" })
     expect((await viewer("GET", "whoami")).status).toBe(401)
   })

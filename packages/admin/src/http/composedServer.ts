@@ -15,7 +15,7 @@ import type { Routes } from "./Routes.js"
 const resourceOf = (url: string): string => url.split(/[/?]/)[3] ?? ""
 
 const resourcesByProtocol = {
-  MQTT: /^(sessions|subscriptions|slow-subscribers)$/,
+  MQTT: /^(disconnects|sessions|subscriptions|slow-subscribers)$/,
   Kafka: /^(groups|partitions)$/,
   AMQP: /^amqp(-|$)/,
   RocketMQ: /^(rocketmq-groups|access-keys)$/

@@ -25,7 +25,8 @@ export const BanNotice = ({ address, clientId, user }: Client) => {
   return (
     <div class="notice row" role="status">
       <span>
-        <strong class="problem">Banned {ban.untilMs === undefined ? "forever" : `until ${date(ban.untilMs)}`}</strong> under the ban of {named}
+        <strong class="problem">Banned {ban.untilMs === undefined ? "forever" : `until ${date(ban.untilMs)}`}</strong> under the
+        ban of {named}
         {ban.reason === "" ? "." : `: ${short(ban.reason)}`}
       </span>
       <Act
