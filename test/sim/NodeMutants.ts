@@ -163,7 +163,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
         })
     })),
     saidOf: /nothingLost|groupsServed/,
-    from: 10
+    from: 165
   },
   {
     bug: "the log is cut a little behind where it may be",

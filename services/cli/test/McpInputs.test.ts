@@ -1,6 +1,6 @@
 /**
  * The MCP tools describe and refuse their arguments as release 0.10.0 did. golden/mcpTools.json was recorded from that release. It leaves
- * out empty keywords, and the generated titles and descriptions that only repeat a limit.
+ * out empty keywords, and the generated titles and descriptions that only repeat a limit. The tool `route` now also takes headers that are not text.
  */
 import { readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
