@@ -2,7 +2,8 @@
  * What waits is bounded in bytes, whatever of a message the bytes are in.
  */
 import { describe, expect, it } from "vitest"
-import { FeedQueues } from "../src/log/LogFeed.js"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { FeedQueues, feedMemoryOf } from "../src/log/LogFeed.js"
 import { settled, TestSubscriber, World } from "./support/World.js"
 
 const manyProperties = Array.from({ length: 1000 }, (_, index) => [`name ${index}`, "value"] as const)
@@ -44,7 +45,7 @@ describe("a feed", () => {
   })
 
   it("holds one message while all feeds together hold too much, and gets the others later", async () => {
-    const feedQueues = new FeedQueues(500_000)
+    const feedQueues = new FeedQueues(feedMemoryOf(new Budget(), 500_000))
     const world = World.make({ feedQueueBytesMax: 300_000, feedQueues })
     const topics = ["a", "b", "c", "d", "e", "f"]
     const readers = topics.map((topic) => new TestSubscriber(world, topic, true, 1).subscribe(topic).follow())
@@ -152,4 +153,14 @@ describe("delayed messages", () => {
     const message = world.message("a", "x", { userProperties: manyProperties })
     expect(world.space.delayed.schedule(message, world.time.nowMs() + 10, undefined, 0)).toBeUndefined()
   })
+})
+
+it("the queues of a shard group that leaves the node give their memory back", () => {
+  const nodeMemory = feedMemoryOf(new Budget(), 1000)
+  const [leaving, staying] = [new FeedQueues(nodeMemory), new FeedQueues(nodeMemory)]
+  leaving.add(1000, 1)
+  expect(staying.isFull).toBe(true)
+  leaving.close()
+  leaving.add(-1000, -1)
+  expect([staying.isFull, nodeMemory.bytes]).toEqual([false, 0])
 })

@@ -37,15 +37,26 @@ export interface FeedReader<M> {
   lost(count: number, reason: "retention" | "offline-max"): void
 }
 
-/** What the queues of all feeds of a node hold together. */
+/** The memory that the queues of all feeds of a node share. */
+export const feedMemoryOf = ({ of }: Budget, bytesMax = 128 * 1024 * 1024): Allowance => of.feeds.upTo(() => bytesMax)
+
+/** What the queues of one shard group's feeds hold together. */
 export class FeedQueues {
   bytes = 0
   private readonly memory: Allowance
   private readonly crowded: Allowance
 
-  constructor(bytesMax = 128 * 1024 * 1024, { of }: Budget = noBudget) {
-    this.memory = of.feeds.upTo(() => bytesMax)
+  constructor(
+    private readonly nodeMemory = feedMemoryOf(noBudget),
+    { of }: Budget = noBudget
+  ) {
+    this.memory = nodeMemory.upTo()
     this.crowded = of.crowdedFeed
+  }
+
+  /** A group can leave the node while its feeds still hold entries. */
+  close(): void {
+    this.memory.close()
   }
 
   /** Both figures are negative for entries that leave. */
@@ -55,7 +66,7 @@ export class FeedQueues {
   }
 
   get isFull(): boolean {
-    return this.memory.isFull
+    return this.nodeMemory.isFull
   }
 
   /** What one feed may still queue while all are full. */
