@@ -468,7 +468,7 @@ export const mutants = {
     path: "packages/rules/src/evaluation/RunningRule.ts",
     find: "this.reject(origin, refusal, refusal, this.job.ownDeadLetters)",
     replace: "Promise.resolve()",
-    seed: 2
+    seed: 1
   },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
