@@ -34,12 +34,15 @@ const chosenModule = (path, contents) => {
     `export * from ${copy(original)}`,
     `export let { ${names} } = original`,
     `const copies = { ${mutantsHere.map((name, index) => `${JSON.stringify(name)}: copy${index}`).join(", ")} }`,
-    `;(globalThis.mutableModules ??= []).push((name) => { ({ ${names} } = copies[name] ?? original) })`
+    `;(globalThis.mutableModules ??= []).push((name) => { ({ ${names} } = copies[name] ?? original) })`,
+    // A module that is loaded on demand may come after the choice.
+    "globalThis.mutableModules.at(-1)(globalThis.chosenMutant)"
   ].join("\n")
 }
 
 /** Has every module that a mutant changes be as that mutant has it, and all others as they are. */
 export const chooseMutant = (name) => {
+  globalThis.chosenMutant = name
   for (const choose of globalThis.mutableModules) choose(name)
 }
 
