@@ -33,29 +33,23 @@ export class RawClient {
         if (head.length > 4) client.onBytes(head.subarray(4), head.length - 4)
         resolve(client)
       }
-      client.socket =
-        options.dial?.(port) ??
-        (options.isTls ? connectTls : connectSocket)({
-          rejectUnauthorized: false,
-          ecdhCurve: keyExchange,
-          port,
-          host: "127.0.0.1",
-          localAddress: options.localAddress,
-          noDelay: true,
-          onread: {
-            buffer: shared,
-            callback: (length, bytes) => {
-              client.onBytes(bytes, length)
-              return true
-            }
+      client.socket = (options.isTls ? connectTls : connectSocket)({
+        rejectUnauthorized: false,
+        ecdhCurve: keyExchange,
+        port,
+        host: "127.0.0.1",
+        localAddress: options.localAddress,
+        noDelay: true,
+        onread: {
+          buffer: shared,
+          callback: (length, bytes) => {
+            client.onBytes(bytes, length)
+            return true
           }
-        })
+        }
+      })
       const greet = () => client.socket.write(packets.connect(clientId, options))
-      if (options.dial === undefined) client.socket.on(options.isTls ? "secureConnect" : "connect", greet)
-      else {
-        client.socket.on("data", (bytes) => client.onBytes(bytes, bytes.length))
-        greet()
-      }
+      client.socket.on(options.isTls ? "secureConnect" : "connect", greet)
       client.socket.on("drain", () => {
         client.blocked = false
         client.onDrain()

@@ -10,7 +10,6 @@ import { storm } from "./storm.mjs"
 import { throughput } from "./throughput.mjs"
 
 const options = JSON.parse(process.argv[2])
-const { dial } = options.isQuic ? await import("./quic/dial.mjs") : {}
 const kinds = { throughput, latency, idle, storm, fill, fleetLeaves, fleetReturns, roundTrips }
 
 /** Opens many clients, some at a time. */
@@ -25,11 +24,11 @@ const openAll = async (count, open, atOnce = 100) => {
 
 const result = await kinds[options.kind](options, {
   openAll,
-  open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, dial, ...more }),
+  open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, ...more }),
   /** Publishers may be on another broker, or come in any order: processes behind one port take connections in turn. */
   openPublisher: async (clientId) => {
     if (options.isShuffled) await new Promise((resolve) => setTimeout(resolve, Math.random() * 100))
-    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls, dial })
+    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls })
   }
 })
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))

@@ -50,7 +50,6 @@ const others = {
   allocator: async () => (await import("./allocator.mjs")).benchAllocator,
   replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
   bounds: async () => (await import("./bounds/main.mjs")).benchBounds,
-  client: async () => (await import("./client.mjs")).benchClient,
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
   "amqp-http": async () => (await import("./amqp/management.mjs")).benchManagement,
@@ -58,10 +57,9 @@ const others = {
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
   embedded: async () => (await import("./embedded/main.mjs")).benchEmbedded,
-  encryption: async () => (await import("./encryption.mjs")).benchEncryption,
+  features: async () => (await import("./features/main.ts")).benchFeatures,
   logins: async () => (await import("./logins.mjs")).benchLogins,
   mirror: async () => (await import("./mirror.mjs")).benchMirror,
-  quic: async () => (await import("./quic/main.mjs")).benchQuic,
   simulation: async () => (await import("./simulation.mjs")).benchSimulation,
   size: async () => (await import("./size/main.mjs")).benchSize,
   soak: async () => (await import("./soak/main.mjs")).benchSoak,
@@ -79,7 +77,7 @@ const benchmarksByOption = {
   write: ["protocols", "scale", "simulation", "sizing", "soak"],
   peers: ["amqp", "amqp-http", "cluster", "kafka", "mqtt", "protocols", "replication", "rocketmq"],
   before: ["amqp", "bounds", "kafka", "mqtt", "protocols", "scale"],
-  list: ["bounds", "mqtt", "rocketmq", "scale", "simulation", "size"],
+  list: ["bounds", "features", "mqtt", "rocketmq", "scale", "simulation", "size"],
   sizes: ["scale", "size"],
   scale: ["bounds", "s3-requests", "scale", "size"],
   batches: ["s3-requests"],
@@ -91,7 +89,7 @@ const benchmarksByOption = {
   "link-ms": ["replication"],
   processes: ["scale"],
   "per-node": ["scale"],
-  set: ["bounds", "scale", "size"]
+  set: ["bounds", "features", "scale", "size"]
 }
 const [runs, seconds] = [Number(options.runs ?? 5), Number(options.seconds)]
 if (options.help || !Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {

@@ -30,14 +30,13 @@ const load = async (options, pid) => {
   return { ...JSON.parse(child.output), cores }
 }
 
-export const measureBroker = async (one, timing, more = {}) => {
+const measureBroker = async (one, timing) => {
   const port = await freePort()
   const settings = {
     "kafka.tcp.port": port,
     "kafka.groups.initialDelayMs": 0,
     "mqtt.tcp.enabled": false,
-    "amqp.tcp.enabled": false,
-    ...more
+    "amqp.tcp.enabled": false
   }
   const broker = await startEffectmq({ settings })
   try {

@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { connect } from "node:net"
 
 export const queues = 4
-const body = Buffer.alloc(1024, "x")
+const usualBody = Buffer.alloc(1024, "x")
 
 export const frameOf = (code, opaque, extFields, content = Buffer.alloc(0)) => {
   const header = Buffer.from(
@@ -44,7 +44,7 @@ const converse = async (port, first, answered) => {
 export const askRoute = (port, topic) => converse(port, [frameOf(105, 0, { topic })], () => undefined)
 
 /** Sends for that long over 4 connections with 64 messages under way on each. Answers how many were stored. */
-export const send = async (port, topic, seconds) => {
+export const send = async (port, topic, seconds, body = usualBody) => {
   const untilMs = performance.now() + seconds * 1000
   let count = 0
   const sendTo = (queue) => {

@@ -35,7 +35,7 @@ const startClients = (port, index, transport) => {
   const ask = (line) =>
     new Promise((resolve, reject) => {
       onDone = resolve
-      child.ended.then(() => reject(new Error(child.errors)))
+      void child.ended.then(() => reject(new Error(child.errors)))
       child.stdin.write(`${line}\n`)
     })
   return { child, ask }

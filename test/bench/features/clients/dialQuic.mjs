@@ -2,11 +2,11 @@
  * The load generator's side of a QUIC connection, on the broker's own library. What is written before the handshake ends waits for it.
  */
 import { randomBytes } from "node:crypto"
-import { connectionIdBytes, loadQuiche, withTransport } from "../../../packages/network/dist/listeners/quic/Quiche.js"
-import { udpSocket } from "../../../packages/network/dist/listeners/quic/QuicServer.js"
-import { QuicStream } from "../../../packages/network/dist/listeners/quic/QuicStream.js"
+import { connectionIdBytes, loadQuiche, withTransport } from "../../../../packages/network/dist/listeners/quic/Quiche.js"
+import { udpSocket } from "../../../../packages/network/dist/listeners/quic/QuicServer.js"
+import { QuicStream } from "../../../../packages/network/dist/listeners/quic/QuicStream.js"
 
-export const dial = (port) => {
+export const dialQuic = (port) => {
   const quiche = loadQuiche()
   const host = "127.0.0.1"
   const udp = udpSocket(host)

@@ -1,0 +1,3 @@
+import type { Duplex } from "node:stream"
+
+export declare const dialQuic: (port: number) => Duplex

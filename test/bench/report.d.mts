@@ -1,0 +1,2 @@
+export declare const number: (value: number | undefined) => string
+export declare const median: (values: ReadonlyArray<number>) => number

@@ -1,0 +1,1 @@
+export declare const retried: <A>(attempt: () => Promise<A>, secondsMax?: number) => Promise<A>
