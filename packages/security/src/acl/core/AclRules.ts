@@ -22,8 +22,11 @@ import { ruleOfDeadLetterTopic } from "@effectmq/schemas/metadata/Rule"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "../../core/Address.js"
 import {
+  areDisjoint,
   coversLevels,
   everyTopic,
+  type Fingerprint,
+  fingerprintOf,
   intersectsLevels,
   type Levels,
   levelsOf,
@@ -51,13 +54,19 @@ interface CompiledRule {
   /** undefined: any address. `nowhere`: the text is no address. */
   readonly block: AddressBlock | "nowhere" | undefined
   /** undefined where placeholders have to be replaced first. */
-  readonly levels: Levels | undefined
+  readonly forAll: SubjectRule | undefined
 }
 
 /** A rule that concerns the subject, with its filter as it is for the subject. */
-export interface SubjectRule {
+export interface SubjectRule extends Fingerprint {
   readonly rule: AclRule
   readonly levels: Levels
+}
+
+export const subjectRule = (rule: AclRule, levels: Levels): SubjectRule => {
+  // A prefix may end inside a level, so it is not compared by levels.
+  const { bits, mask } = fingerprintOf(rule.prefix === true ? everyTopic : levels)
+  return { rule, levels, bits, mask }
 }
 
 /** What a rule list says, with the rule that decided; without one it was the default. */
@@ -98,7 +107,7 @@ const compiled = (rule: AclRule): CompiledRule => {
   const { address } = rule.who
   const made: CompiledRule = {
     block: address === undefined ? undefined : (parseAddressBlock(address) ?? "nowhere"),
-    levels: rule.filter.search(placeholder) < 0 ? levelsOf(rule.filter) : undefined
+    forAll: rule.filter.search(placeholder) < 0 ? subjectRule(rule, levelsOf(rule.filter)) : undefined
   }
   compiledByRule.set(rule, made)
   return made
@@ -129,7 +138,7 @@ const withReservedNamesClosed = (rules: ReadonlyArray<SubjectRule>): ReadonlyArr
   const isOverruled = ({ rule }: SubjectRule, at: number) =>
     particularAt >= 0 && at > particularAt && rule.effect === "allow" && isForEverybody(rule) && rule.filter.startsWith("$")
   const repeated = (forEverybody: boolean) =>
-    denials.filter(({ rule }) => isForEverybody(rule) === forEverybody).map(({ rule }) => ({ rule, levels: everyTopic }))
+    denials.filter(({ rule }) => isForEverybody(rule) === forEverybody).map(({ rule }) => subjectRule(rule, everyTopic))
   return [
     ...rules.filter((one, at) => !isOverruled(one, at)),
     ...repeated(false),
@@ -152,13 +161,13 @@ export const rulesOfSubject = (
     if (rule.who.clientId !== undefined && rule.who.clientId !== subject.clientId) continue
     if (rule.who.role !== undefined && subject.roles?.includes(rule.who.role) !== true) continue
     if (clock?.holds(rule.validity, rule.effect === "deny") === false) continue
-    const { block, levels } = compiled(rule)
+    const { block, forAll } = compiled(rule)
     if (block !== undefined && !blockApplies(block, address, rule)) continue
-    if (levels !== undefined) chosen.push({ rule, levels })
+    if (forAll !== undefined) chosen.push(forAll)
     else {
       const filter = substitute(rule.filter, subject)
-      if (filter !== undefined) chosen.push({ rule, levels: levelsOf(filter) })
-      else if (rule.effect === "deny") chosen.push({ rule, levels: deniedInstead(rule.filter, subject) })
+      if (filter !== undefined) chosen.push(subjectRule(rule, levelsOf(filter)))
+      else if (rule.effect === "deny") chosen.push(subjectRule(rule, deniedInstead(rule.filter, subject)))
     }
   }
   return withReservedNamesClosed(chosen)
@@ -264,7 +273,10 @@ export const judgePublish = (
   allowedByDefault: boolean
 ): Verdict => {
   const topicLevels = levelsOf(topic)
-  for (const { levels, rule } of rules) {
+  const fingerprint = fingerprintOf(topicLevels)
+  for (const one of rules) {
+    if (areDisjoint(one, fingerprint)) continue
+    const { levels, rule } = one
     if (isForNames(rule) || rule.action === "subscribe" || (rule.retain !== undefined && rule.retain !== retain)) continue
     const applies = rule.prefix === true ? topic.startsWith(rule.filter) : matchesLevels(levels, topicLevels)
     if (applies && !isTooWide(rules, rule, "publish", topic)) return { allowed: rule.effect === "allow", rule }
@@ -275,9 +287,10 @@ export const judgePublish = (
 /** May the subject of these rules publish to every topic that the filter matches? As for a subscription, allow rules do not add up. */
 export const publishesAll = (rules: ReadonlyArray<SubjectRule>, filter: string, allowedByDefault: boolean): boolean => {
   const filterLevels = levelsOf(filter)
-  for (const { levels, rule } of rules) {
+  for (const one of rules) {
+    const { rule } = one
     if (isForNames(rule) || rule.action === "subscribe" || rule.retain === true) continue
-    if (appliesToFilter({ levels, rule }, filter, filterLevels)) return rule.effect === "allow"
+    if (appliesToFilter(one, filter, filterLevels)) return rule.effect === "allow"
   }
   return allowedByDefault
 }
@@ -293,10 +306,13 @@ const appliesToFilter = ({ levels, rule }: SubjectRule, filter: string, filterLe
 /** May the subject of these rules subscribe with the filter? A rule with `retain` is for publishes only. */
 export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string, allowedByDefault: boolean): Verdict => {
   const filterLevels = levelsOf(filter)
-  for (const { levels, rule } of rules) {
+  const fingerprint = fingerprintOf(filterLevels)
+  for (const one of rules) {
+    if (areDisjoint(one, fingerprint)) continue
+    const { rule } = one
     if (isForNames(rule) || rule.action === "publish" || rule.retain !== undefined) continue
     const allowed = rule.effect === "allow"
-    const applies = appliesToFilter({ levels, rule }, filter, filterLevels)
+    const applies = appliesToFilter(one, filter, filterLevels)
     if (applies && !isTooWide(rules, rule, "subscribe", filter)) return { allowed, rule }
   }
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "subscribe", filter), rule: undefined }

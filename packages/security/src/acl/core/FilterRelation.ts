@@ -18,6 +18,35 @@ const isWildcard = (level: string): boolean => level === "+" || level === "#"
 const shutOut = (filter: Levels, other: Levels): boolean =>
   filter !== everyTopic && isWildcard(filter[0] as string) && (other[0] as string).charCodeAt(0) === 0x24
 
+/**
+ * A short hash of each of the first levels of a filter or topic. Comparing two of them takes a few instructions, and rules out most pairs
+ * that have no topic in common. `mask` has the bits of the levels that are no wildcards.
+ */
+export interface Fingerprint {
+  readonly bits: number
+  readonly mask: number
+}
+
+/** Together they fill a small integer of V8. */
+const [hashedLevelsMax, bitsPerLevel] = [5, 6]
+
+export const fingerprintOf = (levels: Levels): Fingerprint => {
+  let bits = 0
+  let mask = 0
+  for (let depth = 0; depth < Math.min(levels.length, hashedLevelsMax) && levels[depth] !== "#"; depth++) {
+    const level = levels[depth] as string
+    if (level === "+") continue
+    let hash = 0
+    for (let at = 0; at < level.length; at++) hash = Math.imul(hash ^ level.charCodeAt(at), 0x9e3779b1)
+    bits |= (hash >>> (32 - bitsPerLevel)) << (depth * bitsPerLevel)
+    mask |= ((1 << bitsPerLevel) - 1) << (depth * bitsPerLevel)
+  }
+  return { bits, mask }
+}
+
+/** True only if the two differ in a level that is a wildcard in neither. Then they neither match, cover nor intersect. */
+export const areDisjoint = (a: Fingerprint, b: Fingerprint): boolean => ((a.bits ^ b.bits) & a.mask & b.mask) !== 0
+
 /** Whether the filter matches the topic. */
 export const matchesLevels = (filter: Levels, topic: Levels): boolean => {
   if (shutOut(filter, topic)) return false

@@ -9,7 +9,7 @@ import { streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
-import { judgePublish, judgeSubscribe, type SubjectRule } from "./AclRules.js"
+import { judgePublish, judgeSubscribe, type SubjectRule, subjectRule } from "./AclRules.js"
 import { levelsOf } from "./FilterRelation.js"
 
 export const isClosed = ({ resources }: TenantAcl, name: string): boolean =>
@@ -52,7 +52,7 @@ export const withBoundTopicsClosed = (
       if (isGranted(rules, action, name)) continue
       const id = `acls-of-${name}`
       const rule: AclRule = { tenant, id, position: Number.MAX_SAFE_INTEGER, effect: "deny", who: {}, action, filter }
-      denials.push({ rule, levels: levelsOf(filter) })
+      denials.push(subjectRule(rule, levelsOf(filter)))
     }
   }
   return denials.length === 0 ? rules : [...rules, ...denials]
