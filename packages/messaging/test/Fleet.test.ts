@@ -23,7 +23,7 @@ it("a fleet that gets in one by one shares its passes over the log", async () =>
 
 it("a subscriber that reads one source again loses nothing by what is read for another in the next", async () => {
   const world = World.make()
-  const topicIn = (source: number) => [..."abcdefgh"].find((topic) => world.space.routes.route(topic).source === source) as string
+  const topicIn = (source: number) => [..."abcdefgh"].find((topic) => world.space.routes.sourceOf(topic) === source) as string
   const away = (id: string) => {
     const subscriber = new TestSubscriber(world, id, true).subscribe("#").follow()
     subscriber.feed?.detach()

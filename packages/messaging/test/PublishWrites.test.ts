@@ -20,7 +20,10 @@ const setUp = () => {
   const streams = { append: (_: unknown, __: Message, publish: PendingPublish) => copies.push(publish) }
   const retainedTexts: Array<string> = []
   const retained = { publish: ({ payload }: Message) => void retainedTexts.push(String(payload)) }
-  const writes = new PublishWrites(log as unknown as MessageLog, retained as unknown as Retained, streams as unknown as Streams)
+  const writes = new PublishWrites(log as unknown as MessageLog, retained as unknown as Retained, streams as unknown as Streams, {
+    peers: undefined,
+    routes: { sourceOf: () => 0 }
+  })
   const write = (topic: string, text: string, bindings: ReadonlyArray<object>, retain = false, qos: 1 | 2 = 2) => {
     const message = new Message(topic, Buffer.from(text), 0, text.length, qos, retain, undefined, 0, 0, "p", `q:${text}`)
     const publish = new PendingPublish(

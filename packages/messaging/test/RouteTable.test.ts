@@ -64,6 +64,18 @@ describe("RouteTable", () => {
     expect([table.logReaders("a").logged.length, table.logReaders("b").logged.length, routeCount]).toEqual([1, 0, 0])
   })
 
+  it("computes one route for all topics of a fleet, and keeps a device's own subscriber out of it", () => {
+    let routeCount = 0
+    const table = new RouteTable(1, { nowMs: () => 0, found: () => void routeCount++ })
+    const receivers = (device: number) => table.route(`site/${device}/state`).direct.map(({ subscriber }) => subscriber.clientId)
+    table.subscribe(subscriber("backend"), subscription("site/+/state"))
+    for (let device = 0; device < 1000; device++) expect(receivers(device)).toEqual(["backend"])
+    expect(routeCount).toBe(1)
+    table.subscribe(subscriber("exact"), subscription("site/7/state"))
+    table.subscribe(subscriber("wildcard"), subscription("site/8/#"))
+    expect([7, 6, 8, 9].map(receivers)).toEqual([["exact", "backend"], ["backend"], ["backend", "wildcard"], ["backend"]])
+  })
+
   it("keeps the cached routes of other devices when a device subscribes to a wildcard of its own", () => {
     const table = new RouteTable(1)
     const before = table.route("devices/16/state")

@@ -186,7 +186,7 @@ describe("LogFeed", () => {
     const durable = new TestSubscriber(world, "durable", true).subscribe("a").follow()
     new TestSubscriber(world, "another", true).subscribe("others").follow()
     durable.feed?.detach()
-    const { source } = world.space.routes.route("a")
+    const source = world.space.routes.sourceOf("a")
     const shard = world.shards.log[source]
     for (let index = 0; index < 100; index++) {
       world.publish("a", String(index))
@@ -211,7 +211,7 @@ describe("LogFeed", () => {
     const durable = new TestSubscriber(world, "durable", true, 1).subscribe("a").follow()
     for (let index = 0; index < 3; index++) world.publish("a", String(index))
     world.commit()
-    const source = world.space.routes.route("a").source
+    const source = world.space.routes.sourceOf("a")
     expect(durable.feed?.safePosition(source)).toBe(1)
   })
 })

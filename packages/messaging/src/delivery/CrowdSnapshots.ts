@@ -54,8 +54,8 @@ export class CrowdSnapshots {
     return new LateCrowd(this.routes, topic, crowd, this.routes.endEpoch())
   }
 
-  limitRoute(route: Route): Route {
-    const crowd = route.crowd && this.limit(route.topic, route.crowd)
+  limitRoute(topic: string, route: Route): Route {
+    const crowd = route.crowd && this.limit(topic, route.crowd)
     return crowd === route.crowd ? route : { ...route, crowd, received: undefined }
   }
 

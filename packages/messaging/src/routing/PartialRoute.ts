@@ -9,14 +9,17 @@ import type { Match, Subscriber } from "../subscribers/Subscriber.js"
 export class PartialRoute {
   private matchesBySubscriber: ReadonlyMap<Subscriber, Match> | undefined
 
-  constructor(private readonly route: Route) {}
+  constructor(
+    private readonly route: Route,
+    private readonly source: number
+  ) {}
 
   /** A subscriber of this route keeps its match, even if it has subscribed again with another QoS. A `LateCrowd` has no matches to keep. */
   loggedMatchOf(later: Match, offset: number): Match | undefined {
-    const { crowd, direct, source } = this.route
+    const { crowd, direct } = this.route
     this.matchesBySubscriber ??= new Map(direct.map((match) => [match.subscriber, match]))
     const earlier = this.matchesBySubscriber.get(later.subscriber) ?? crowd?.matchOf(later.subscriber)
-    const match = earlier ?? (offset >= (later.since[source] ?? 0) ? later : undefined)
+    const match = earlier ?? (offset >= (later.since[this.source] ?? 0) ? later : undefined)
     return match !== undefined && isLogged(match) ? match : undefined
   }
 }

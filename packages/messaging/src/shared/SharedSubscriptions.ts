@@ -193,7 +193,7 @@ export class SharedSubscriptions implements OverflowOwner {
     }
     if (!isTransfer(message)) return groups.length === 0 ? received : this.chosenRoutes.of(message, received, groups, ownId)
     const chosen = isLiveTransfer ? [] : groups.filter((group) => message.shared?.[groupKey(group)] === ownId)
-    return { ...emptyRoute, topic: route.topic, source: route.source, isReceived: true, groups: chosen }
+    return { ...emptyRoute, isReceived: true, groups: chosen }
   }
 
   /** The shard group that was chosen for the message has ended without it. */

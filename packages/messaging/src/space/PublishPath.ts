@@ -204,7 +204,7 @@ export class PublishPath {
 
   /** QoS 2 that a restart may find not to have been received: what is not stored is given to nobody before that is certain. */
   private publishTwoPhased(message: Message, found: Route, acknowledger: Acknowledger, token: number): number {
-    const route = this.snapshots.limitRoute(found)
+    const route = this.snapshots.limitRoute(message.topic, found)
     const liveCount = route.live.filter((match) => !isForPublisherItself(match, message)).length + (route.crowd?.liveCount ?? 0)
     const groups = route.groups.filter((group) => group.feed === undefined || group.qos === 0)
     const counted = liveCount + groups.filter(({ online }) => online).length
@@ -238,7 +238,7 @@ export class PublishPath {
     token: number,
     dispatches = true
   ): number {
-    const route = found.crowd === undefined ? found : this.snapshots.limitRoute(found)
+    const route = found.crowd === undefined ? found : this.snapshots.limitRoute(message.topic, found)
     const { peers } = route
     let matched = live + route.streams.length + (peers === undefined ? 0 : peers.count)
     const destinations = peers?.destinations(message) ?? (this.space.peers?.isAlone === false ? noDestinations : undefined)
@@ -273,7 +273,8 @@ export class PublishPath {
       publish.onSettled = this.snapshots.release.bind(this.snapshots, this.snapshots.hold(route.crowd))
     if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
-    if (this.space.log.lacksReaders && !isTransfer(message)) publish.partialRoute = new PartialRoute(route)
+    if (this.space.log.lacksReaders && !isTransfer(message))
+      publish.partialRoute = new PartialRoute(route, this.space.routes.sourceOf(message.topic))
     publish.destinations = destinations
     if (message.retain && !isTransfer(message)) this.space.peers?.retained?.noteLive(message)
     if (logged) this.space.counters.logged++

@@ -18,6 +18,7 @@ import { delayedPrefix } from "../delayed/Delayed.js"
 import type { Message } from "../messages/Message.js"
 import { type Acknowledger, PendingPublish, retainedLimitReached } from "../routing/Publish.js"
 import type { Retained } from "../retained/Retained.js"
+import type { RouteTable } from "../routing/core/RouteTable.js"
 import type { Streams } from "../bound/Streams.js"
 import type { RetainedWritten, SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../scheduling/WaitingOrder.js"
@@ -70,7 +71,7 @@ export class PublishWrites {
     private readonly log: MessageLog,
     private readonly retained: Retained,
     private readonly streams: Streams,
-    private readonly space: { readonly peers: SpacePeers | undefined } = { peers: undefined }
+    private readonly space: { readonly peers: SpacePeers | undefined; readonly routes: Pick<RouteTable, "sourceOf"> }
   ) {}
 
   /** Each write that is waited for adds to `publish.waiting`. */
@@ -104,7 +105,8 @@ export class PublishWrites {
     for (const binding of route.streams) this.streams.append(binding, message, publish.awaitsStores ? publish : undefined)
   }
 
-  private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
+  private readonly append = (publish: PendingPublish): void =>
+    this.log.append(this.space.routes.sourceOf(publish.message.topic), publish)
 
   private readonly appendInTurn = (publish: PendingPublish): void => {
     const error = this.sequences.leave(publish)

@@ -1,5 +1,6 @@
 /**
- * All receivers of one topic at one time. `RouteTable` computes and caches routes, and a route never changes.
+ * All receivers of a topic at one time. `RouteTable` computes and caches routes, and a route never changes. Topics that match the same
+ * filters may share one.
  */
 import type { Destinations } from "../../messages/Destinations.js"
 import type { Message } from "../../messages/Message.js"
@@ -24,9 +25,6 @@ export interface PeerMatches {
 }
 
 export interface Route {
-  readonly topic: string
-  /** Source of the tenant's log for this topic. */
-  readonly source: number
   /** Every subscriber, each once, apart from shared groups and from the members of `crowd`. */
   readonly direct: ReadonlyArray<Match>
   /** Those of `direct` that are fed at once even for QoS 1 and 2. */
@@ -43,9 +41,9 @@ export interface Route {
   readonly isReceived: boolean
   /** This route for such messages, once it was asked for. */
   received: Route | undefined
-  /** The version of its bucket in `RouteVersions` when it was made. */
+  /** The bucket of the topic for which it was made, and the version that `RouteVersions` then had for that bucket. */
   readonly version: number
-  readonly bucket?: number
+  readonly bucket: number
 }
 
 const none: ReadonlyArray<never> = []

@@ -4,6 +4,8 @@
  * Invariants
  * - One subscription per subscriber and filter; one shared group per group name and filter.
  * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
+ * - Topics that match the same wildcards, and nothing else, share a route. Only the first of them is cached, so a fleet of any size takes
+ *   one entry. A change of one of those wildcards concerns that first topic too, and so ends the route for all.
  */
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import { Crowd } from "./Crowd.js"
@@ -27,7 +29,7 @@ export interface RouteWatcher {
   grouped(group: SharedGroup): void
 }
 
-/** Told how long the routes took that were not kept: reading the clock twice costs 0.2 of the 5 microseconds that finding one takes. */
+/** Is told how long it took to compute each route that was not cached. */
 export interface RouteTimer {
   nowMs(): number
   found(tookMs: number): void
@@ -42,18 +44,27 @@ interface Entry {
   streams: Map<string, StreamBinding> | undefined
 }
 
+/** The route of all topics that match exactly these entries. */
+interface CommonRoute {
+  readonly entries: ReadonlyArray<Entry>
+  readonly route: Route
+}
+
 const cacheLimits = { bytesMax: 256 * 1024 * 1024, entriesMax: 65_536 }
 const matchBytes = 80
-/** A route without receivers is cached only below this size. A fleet's state topics would otherwise fill the cache with 15 MiB of them. */
-const emptyRoutesMax = 4096
 
 export class RouteTable {
   private readonly filters = new KeyFilterTree<Entry>()
   private readonly routes = new Cache<string, Route>(cacheLimits)
+  /** By the last of their entries. */
+  private readonly commonRoutes = new Cache<Entry | undefined, CommonRoute>(cacheLimits)
   /** The one that was asked for last, until anything changes: messages of one topic come in runs. */
   private recent: Route | undefined = undefined
-  private readonly matched: Array<Entry> = []
-  private readonly collect = (entry: Entry) => void this.matched.push(entry)
+  private recentTopic = ""
+  /** The first `matchedCount` are the result of the last `match`. Truncating the array would free its memory each time. */
+  private readonly matched: Array<Entry | undefined> = []
+  private matchedCount = 0
+  private readonly collect = (entry: Entry) => void (this.matched[this.matchedCount++] = entry)
   private readonly versions = new RouteVersions()
   private count = 0
   private filterLengthSum = 0
@@ -256,7 +267,13 @@ export class RouteTable {
   /** The same, and frees the memory at once. */
   clear(): void {
     this.routes.clear()
+    this.commonRoutes.clear()
     this.recent = undefined
+  }
+
+  /** The source of the tenant's log that has the messages of the topic. */
+  sourceOf(topic: string): number {
+    return topicHash(topic) % this.sourceCount
   }
 
   /** Lists every subscriber, which takes long for a crowd. */
@@ -269,37 +286,60 @@ export class RouteTable {
   }
 
   routeWithCrowd(topic: string): Route {
-    if (this.recent?.topic === topic) return this.recent
+    if (this.recent !== undefined && this.recentTopic === topic) return this.recent
     this.recent = this.find(topic)
+    this.recentTopic = topic
     return this.recent
   }
 
   /** Returns these parts of the route. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
   logReaders(topic: string): Pick<Route, "logged" | "crowd" | "groups"> {
-    if (this.recent?.topic === topic) return this.recent
-    const entries = this.matched
-    entries.length = 0
-    this.filters.match(topic, this.collect)
-    const { groups, single, singleSubscription, subscribers } = entries[0] ?? {}
-    if (entries.length > 1 || (subscribers ?? groups) !== undefined) return this.routeWithCrowd(topic)
+    if (this.recent !== undefined && this.recentTopic === topic) return this.recent
+    const { groups, single, singleSubscription, subscribers } = this.match(topic) ?? {}
+    if (this.matchedCount > 1 || (subscribers ?? groups) !== undefined) return this.routeWithCrowd(topic)
     if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return emptyRoute
     return { logged: [matchOf(single, singleSubscription, undefined)], crowd: undefined, groups: none }
   }
 
   private find(topic: string): Route {
-    let route = this.routes.get(topic)
-    if (route !== undefined && this.isCurrent(route)) return route
-    if (route !== undefined) this.routes.delete(topic)
-    route = this.computeTimed(topic)
+    const known = this.routes.get(topic)
+    if (known !== undefined && this.isCurrent(known)) return known
+    if (known !== undefined) this.routes.delete(topic)
+    const last = this.match(topic)
+    const mayShare = !this.isRoutedByKey(topic) && !this.filters.hasExact(topic)
+    const common = mayShare ? this.commonRoutes.get(last) : undefined
+    const isShared = common !== undefined && this.isCurrent(common.route) && this.hasMatched(common.entries)
+    const local = isShared ? common.route : this.computeTimed(topic, mayShare)
+    const peers = this.elsewhere?.(topic, local.groups)
+    if (isShared && peers === undefined) return local
+    const bucket = bucketOf(topic)
+    const route =
+      peers === undefined ? local : { ...local, peers, received: undefined, version: this.versions.of(bucket), bucket }
     // A route with a crowd is quickly found again, and in the cache it would keep an old snapshot alive.
-    if (route.crowd !== undefined) return route
-    const isEmpty = route.direct.length + route.groups.length + route.streams.length === 0 && route.peers === undefined
-    if (isEmpty && this.routes.size >= emptyRoutesMax) return route
-    this.routes.set(topic, route, topic.length + matchBytes * route.direct.length)
+    if (route.crowd === undefined) this.routes.set(topic, route, topic.length + matchBytes * route.direct.length)
     return route
   }
 
-  private isCurrent({ bucket = 0, version }: Route): boolean {
+  /** Fills `matched`, and returns the last entry. */
+  private match(topic: string): Entry | undefined {
+    const countBefore = this.matchedCount
+    this.matchedCount = 0
+    this.filters.match(topic, this.collect)
+    if (this.matchedCount < countBefore) this.matched.fill(undefined, this.matchedCount, countBefore)
+    return this.matchedCount === 0 ? undefined : this.matched[this.matchedCount - 1]
+  }
+
+  private hasMatched(entries: ReadonlyArray<Entry>): boolean {
+    if (entries.length !== this.matchedCount) return false
+    for (let at = 0; at < entries.length; at++) if (entries[at] !== this.matched[at]) return false
+    return true
+  }
+
+  private isRoutedByKey(topic: string): boolean {
+    return this.keyBindingCount > 0 && topic.includes(".")
+  }
+
+  private isCurrent({ bucket, version }: Route): boolean {
     return version === this.versions.of(bucket)
   }
 
@@ -348,19 +388,19 @@ export class RouteTable {
     }
   }
 
-  private computeTimed(topic: string): Route {
+  /** Computes the route within this shard group from `matched`. */
+  private computeTimed(topic: string, mayShare: boolean): Route {
     const { timer } = this
-    if (timer === undefined) return this.compute(topic)
-    const startMs = timer.nowMs()
-    const route = this.compute(topic)
-    timer.found(timer.nowMs() - startMs)
+    const startMs = timer?.nowMs() ?? 0
+    const entries = this.matched.filter((entry) => entry !== undefined)
+    const route = this.compute(topic, entries)
+    if (mayShare && route.crowd === undefined)
+      this.commonRoutes.set(entries.at(-1), { entries, route }, matchBytes * route.direct.length)
+    timer?.found(timer.nowMs() - startMs)
     return route
   }
 
-  private compute(topic: string): Route {
-    const entries = this.matched
-    entries.length = 0
-    this.filters.match(topic, this.collect)
+  private compute(topic: string, entries: ReadonlyArray<Entry>): Route {
     let matches: ReadonlyArray<Match> = none
     let groups: ReadonlyArray<SharedGroup> = none
     let streams: ReadonlyArray<StreamBinding> = none
@@ -376,19 +416,17 @@ export class RouteTable {
       if (entry.groups !== undefined) groups = [...groups, ...entry.groups.values()]
       if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
     }
-    if (this.keyBindingCount > 0 && topic.includes(".")) streams = this.withKeyBindings(topic, streams)
+    if (this.isRoutedByKey(topic)) streams = this.withKeyBindings(topic, streams)
     const loggedCount = matches.reduce((count, match) => count + (isLogged(match) ? 1 : 0), 0)
     const bucket = bucketOf(topic)
     return {
-      topic,
-      source: topicHash(topic) % this.sourceCount,
       direct: matches,
       live: loggedCount === 0 ? matches : matches.filter((match) => !isLogged(match)),
       logged: loggedCount === 0 ? none : loggedCount === matches.length ? matches : matches.filter(isLogged),
       crowd,
       groups,
       streams,
-      peers: this.elsewhere?.(topic, groups),
+      peers: undefined,
       isReceived: false,
       received: undefined,
       version: this.versions.of(bucket),

@@ -127,30 +127,44 @@ export class FilterTree<V> {
     return filters
   }
 
+  /** Whether the topic name itself is one of the filters. */
+  hasExact(topic: string): boolean {
+    return this.exact.has(topic)
+  }
+
   /** Calls `visit` with the value of every filter that matches the topic name. */
   match(topic: string, visit: (value: V) => void): void {
     const exact = this.exact.get(topic)
     if (exact !== undefined) visit(exact)
     if (this.wildcards === 0) return
-    const levels = topic.split("/")
     // Wildcards in the first level do not match topics that begin with $ [MQTT-4.7.2-1].
     if (topic.charCodeAt(0) === 0x24) {
-      const child = this.root.children?.get(levels[0] as string)
-      if (child !== undefined) this.matchBelow(child, levels, 1, visit)
+      const end = levelEnd(topic, 0)
+      const child = this.root.children?.get(topic.slice(0, end))
+      if (child !== undefined) this.matchBelow(child, topic, end + 1, visit)
     } else {
-      this.matchBelow(this.root, levels, 0, visit)
+      this.matchBelow(this.root, topic, 0, visit)
     }
   }
 
-  private matchBelow(node: Node<V>, levels: ReadonlyArray<string>, index: number, visit: (value: V) => void): void {
+  /** The next level begins at `start`. A level becomes a string only where a filter names one, because splitting costs more than the walk. */
+  private matchBelow(node: Node<V>, topic: string, start: number, visit: (value: V) => void): void {
     // `a/#` matches `a` too [MQTT5 4.7.1.2].
     if (node.hash !== undefined) visit(node.hash)
-    if (index === levels.length) {
+    if (start > topic.length) {
       if (node.value !== undefined) visit(node.value)
       return
     }
-    if (node.plus !== undefined) this.matchBelow(node.plus, levels, index + 1, visit)
-    const child = node.children?.get(levels[index] as string)
-    if (child !== undefined) this.matchBelow(child, levels, index + 1, visit)
+    const { children, plus } = node
+    if (children === undefined && plus === undefined) return
+    const end = levelEnd(topic, start)
+    if (plus !== undefined) this.matchBelow(plus, topic, end + 1, visit)
+    const child = children?.get(topic.slice(start, end))
+    if (child !== undefined) this.matchBelow(child, topic, end + 1, visit)
   }
+}
+
+const levelEnd = (topic: string, start: number): number => {
+  const slash = topic.indexOf("/", start)
+  return slash === -1 ? topic.length : slash
 }
