@@ -60,9 +60,8 @@ export const record = (packetSizeMax = 1_000_000, limits = new PacketLimits(1024
           retain: publish.retain,
           packetId: publish.packetId,
           topicAlias: publish.topicAlias,
-          messageExpirySeconds: publish.messageExpirySeconds,
-          hasProperties: publish.hasProperties,
-          properties: publish.properties
+          messageExpirySeconds: publish.properties?.messageExpirySeconds,
+          properties: publish.properties?.properties
         }),
       onPuback: (packetId, reasonCode) => add({ kind: "puback", packetId, reasonCode }),
       onPubrec: (packetId, reasonCode) => add({ kind: "pubrec", packetId, reasonCode }),

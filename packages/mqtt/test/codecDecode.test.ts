@@ -90,7 +90,6 @@ const publish = (version: ProtocolVersion): fc.Arbitrary<Case> =>
         packetId: p.qos === 0 ? 0 : p.packetId,
         topicAlias: five ? (topicAlias ?? 0) : 0,
         messageExpirySeconds: five ? messageExpirySeconds : undefined,
-        hasProperties: five && Object.keys(p.properties).length > 0,
         properties: some ? carried : undefined
       }
       return { input, expected }

@@ -1,6 +1,7 @@
 /**
  * What the broker sends is read by mqtt-packet as it was meant, and never larger than the client allows.
  */
+import { Message } from "@effectmq/messaging/messages/Message"
 import * as fc from "fast-check"
 import { generate, type Packet, parser as oracle } from "mqtt-packet"
 import { describe, expect, it } from "vitest"
@@ -142,46 +143,64 @@ describe("PUBLISH", () => {
     )
   })
 
-  it("is the same where the message brings the frame it came in", async () => {
+  const received = fc.record({
+    content,
+    version: fc.oneof(versions, fc.constant(5 as const)),
+    qos: qosArbitrary,
+    own: maybe({ messageExpiryInterval: uint32, topicAlias: fc.integer({ min: 1, max: 9 }) }),
+    order: fc.array(fc.nat(), { minLength: 7, maxLength: 7 })
+  })
+
+  /** Returns the message as the broker makes it from the packet, and the same with decoded properties. */
+  const receive = ({ content, order, own, qos, version }: typeof received extends fc.Arbitrary<infer R> ? R : never) => {
+    const decoded = contentOf({ ...content, properties: version === 5 ? content.properties : undefined })
+    const { payloadFormat, userProperties: user, ...rest } = decoded.properties ?? {}
+    const isText = payloadFormat === undefined ? undefined : payloadFormat === 1
+    const all = Object.entries(present({ ...rest, ...own, payloadFormatIndicator: isText, userProperties: asObject(user) }))
+    const shuffled = all.map((entry, at) => ({ entry, place: order[at] as number })).sort((a, b) => a.place - b.place)
+    const properties = Object.fromEntries(shuffled.map(({ entry }) => entry))
+    const { parser } = record()
+    const messages: Array<Message> = []
+    const { handler } = parser as unknown as { handler: { onPublish: unknown } }
+    handler.onPublish = (publish: Parameters<typeof receivedFrame>[0]) => {
+      const { topic, buffer, payloadStart, payloadEnd, properties } = publish
+      const message = new Message(topic, buffer, payloadStart, payloadEnd, qos, true, properties, 0, 0, "", undefined)
+      message.cache = receivedFrame(publish, version)
+      messages.push(message)
+    }
+    const packet = { cmd: "publish", ...content, properties, qos, dup: false, retain: true, messageId: 9 } as Packet
+    parser.push(Buffer.concat([connectBytes(version), generate(packet, { protocolVersion: version })]))
+    return { message: messages[0] as Message, decoded }
+  }
+
+  it("is the same where the message brings the frame and the properties it came in", async () => {
+    const onlyExpiry = uint32.map((messageExpirySeconds) => ({
+      topicAlias: 0,
+      topicOmitted: false,
+      messageExpirySeconds,
+      subscriptionIdentifiers: undefined
+    }))
+    const usual = fc.tuple(delivery, onlyExpiry).map(([d, extras]): Delivery => ({ ...d, version: 5, extras }))
     await fc.assert(
-      fc.property(
-        content,
-        versions,
-        qosArbitrary,
-        fc.array(delivery, { minLength: 1, maxLength: 6 }),
-        (c, version, qos, deliveries) => {
-          const { parser, seen } = record()
-          let message: PublishContent | undefined
-          const { handler } = parser as unknown as { handler: { onPublish: unknown } }
-          handler.onPublish = (publish: Parameters<typeof receivedFrame>[0]) => {
-            const { topic, buffer, payloadStart, payloadEnd, properties } = publish
-            message = { topic, bytes: buffer, payloadStart, payloadEnd, properties, cache: receivedFrame(publish, version) }
-          }
-          parser.push(connectBytes(version))
-          expect(seen.length).toBe(1)
-          parser.push(
-            generate({ cmd: "publish", ...c, properties: {}, qos, dup: false, retain: true, messageId: 9 } as Packet, {
-              protocolVersion: version
-            })
-          )
-          for (const d of deliveries) {
-            const out = new TestOutput()
-            encodePublish(
-              out,
-              d.version,
-              message as PublishContent,
-              d.qos,
-              d.retain,
-              d.dup,
-              d.packetId,
-              d.extras,
-              packetSizeLimit
-            )
-            expect(read(out, d.version).map(comparable)).toEqual([expectedPublish(message as PublishContent, d)])
-          }
+      fc.property(received, fc.array(fc.oneof(delivery, usual), { minLength: 1, maxLength: 6 }), (given, deliveries) => {
+        const { decoded, message } = receive(given)
+        for (const d of deliveries) {
+          const out = new TestOutput()
+          encodePublish(out, d.version, message, d.qos, d.retain, d.dup, d.packetId, d.extras, packetSizeLimit)
+          expect(read(out, d.version).map(comparable)).toEqual([expectedPublish(decoded, d)])
         }
-      ),
-      { numRuns: 200 }
+      }),
+      { numRuns: 400 }
+    )
+  })
+
+  it("has the same size before and after its properties are decoded", async () => {
+    await fc.assert(
+      fc.property(received, (given) => {
+        const { bytes, payloadEnd, payloadStart, properties, sizeBytes, topic } = receive(given).message
+        const copy = new Message(topic, bytes, payloadStart, payloadEnd, 0, false, properties, 0, 0, "", undefined)
+        expect(sizeBytes).toBe(copy.sizeBytes)
+      })
     )
   })
 

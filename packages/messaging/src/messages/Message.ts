@@ -24,8 +24,21 @@ export interface MessageProperties {
   readonly originalHeaders?: ReadonlyArray<RecordHeader> | undefined
 }
 
+/** Properties that are still the bytes of the packet that brought them. Most messages are delivered without being decoded. */
+export abstract class EncodedProperties {
+  private decoded: MessageProperties | undefined = undefined
+  /** Exactly what the decoded properties add to `Message.sizeBytes`, because a copy of a waiting message must have the same size. */
+  abstract readonly sizeBytes: number
+
+  get properties(): MessageProperties | undefined {
+    return (this.decoded ??= this.decode())
+  }
+
+  protected abstract decode(): MessageProperties | undefined
+}
+
 /** About what a user property costs in memory beside its characters: two texts and the pair of them. */
-const userPropertyBytes = 112
+export const userPropertyBytes = 112
 /** From so many on their size is remembered. */
 const userPropertiesRemembered = 16
 const sizeByUserProperties = new WeakMap<ReadonlyArray<unknown>, number>()
@@ -77,7 +90,8 @@ export class Message {
     readonly qos: QoS,
     /** As published; whether a subscriber sees it is decided by its subscription [MQTT-3.3.1-12, -13]. */
     readonly retain: boolean,
-    readonly properties: MessageProperties | undefined,
+    /** Encoded ones must lie in `bytes`, so that they keep no other memory alive. */
+    private readonly carried: MessageProperties | EncodedProperties | undefined,
     /** Wall-clock ms at which the broker received it. */
     readonly publishedAtMs: number,
     /** Wall-clock ms past which it is not delivered; 0: never. */
@@ -90,6 +104,22 @@ export class Message {
      */
     readonly origin: string | undefined
   ) {}
+
+  /** Decodes them if necessary. */
+  get properties(): MessageProperties | undefined {
+    const { carried } = this
+    return carried instanceof EncodedProperties ? carried.properties : carried
+  }
+
+  get encodedProperties(): EncodedProperties | undefined {
+    const { carried } = this
+    return carried instanceof EncodedProperties ? carried : undefined
+  }
+
+  /** Decodes nothing. */
+  get mayHaveProperties(): boolean {
+    return this.carried !== undefined
+  }
 
   /** The same message, but for what is given. */
   with({
@@ -104,7 +134,7 @@ export class Message {
   }
 
   private copy(origin: string | undefined, publishedAtMs: number): Message {
-    const { topic, bytes, payloadStart, payloadEnd, qos, retain, properties, expiresAtMs, publisher } = this
+    const { topic, bytes, payloadStart, payloadEnd, qos, retain, carried, expiresAtMs, publisher } = this
     const changed = new Message(
       topic,
       bytes,
@@ -112,7 +142,7 @@ export class Message {
       payloadEnd,
       qos,
       retain,
-      properties,
+      carried,
       publishedAtMs,
       expiresAtMs,
       publisher,
@@ -142,7 +172,9 @@ export class Message {
    */
   get sizeBytes(): number {
     const size = this.payloadEnd - this.payloadStart + this.topic.length
-    return this.properties === undefined ? size : size + propertiesSize(this.properties)
+    const { carried } = this
+    if (carried === undefined) return size
+    return size + (carried instanceof EncodedProperties ? carried.sizeBytes : propertiesSize(carried))
   }
 
   /**

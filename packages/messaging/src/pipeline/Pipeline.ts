@@ -52,14 +52,11 @@ const wants = (one: Interceptor.Interceptor, source: Interceptor.MessageSource):
   one.isActive?.() !== false &&
   one.appliesTo?.(source) !== false
 
-/** Bytes that contain the names of a message's headers, or its user properties. undefined: it has none. */
-export type RawHeaders = Buffer | ReadonlyArray<readonly [name: string, value: string]> | undefined
+/** Bytes that contain the names of a message's headers or user properties. undefined: it has none. */
+export type RawHeaders = { includes(text: string): boolean } | undefined
 
-const mayHave = (headers: RawHeaders, wanted: string | undefined): boolean => {
-  if (wanted === undefined) return true
-  if (headers === undefined) return false
-  return Buffer.isBuffer(headers) ? headers.includes(wanted) : headers.some(([name]) => name.includes(wanted))
-}
+const mayHave = (headers: RawHeaders, wanted: string | undefined): boolean =>
+  wanted === undefined || headers?.includes(wanted) === true
 
 const isStopped = ({ refusal }: Draft): boolean => refusal !== undefined
 const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refusal.divert === undefined
@@ -117,7 +114,7 @@ export class Pipeline {
     const { interceptors } = this
     for (let at = 0; at < interceptors.length; at++) {
       const one = interceptors[at]
-      if (mayHave(headers, one.onlyWithHeader) && Interceptor.isActive(one)) return true
+      if (Interceptor.isActive(one) && mayHave(headers, one.onlyWithHeader)) return true
     }
     return this.spans.isOn
   }

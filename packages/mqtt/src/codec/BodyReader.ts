@@ -4,7 +4,7 @@
  *     byte, uint16, uint32 (big endian), variable byte integer, string (uint16 length, UTF-8), binary (uint16 length)
  */
 import { MalformedPacket } from "./MalformedPacket.js"
-import { decodeUtf8 } from "./Utf8.js"
+import { checkUtf8, decodeUtf8 } from "./Utf8.js"
 
 export class BodyReader {
   constructor(
@@ -30,7 +30,8 @@ export class BodyReader {
   }
 
   uint16(): number {
-    return this.buffer.readUInt16BE(this.take(2))
+    const at = this.take(2)
+    return ((this.buffer[at] as number) << 8) | (this.buffer[at + 1] as number)
   }
 
   uint32(): number {
@@ -55,6 +56,20 @@ export class BodyReader {
     const size = this.uint16()
     const start = this.take(size)
     return decodeUtf8(this.buffer, start, start + size)
+  }
+
+  /** Checks a string, and returns the `length` that its text would have. */
+  skipString(): number {
+    const size = this.uint16()
+    const start = this.take(size)
+    return checkUtf8(this.buffer, start, start + size) ? size : this.buffer.toString("utf8", start, start + size).length
+  }
+
+  /** Returns the length of the data. */
+  skipBinary(): number {
+    const size = this.uint16()
+    this.take(size)
+    return size
   }
 
   /** A copy: it outlives the chunk. */

@@ -11,14 +11,14 @@
  *     username       string
  *     password       binary
  */
-import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
+import type { QoS } from "@effectmq/messaging/messages/Message"
 import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { ConnectPacket, ProtocolVersion, Will } from "./Packets.js"
 import { packetSizeLimit } from "./Packets.js"
-import type { ReceivedProperties } from "./Properties.js"
-import { allowed, readProperties } from "./Properties.js"
+import { readProperties } from "./CheckedProperties.js"
+import { allowed, messagePropertiesOf } from "./Properties.js"
 import { ReasonCode } from "./ReasonCode.js"
 
 const flag = {
@@ -132,18 +132,6 @@ const readWill = (reader: BodyReader, flags: number, version: ProtocolVersion): 
     retain: (flags & flag.willRetain) !== 0,
     delaySeconds: properties?.willDelaySeconds ?? 0,
     messageExpirySeconds: properties?.messageExpirySeconds,
-    properties: properties === undefined ? undefined : messageProperties(properties)
+    properties: properties === undefined ? undefined : messagePropertiesOf(properties)
   }
-}
-
-/** What of the will's properties travels with the message; undefined where there is nothing. */
-const messageProperties = (received: ReceivedProperties): MessageProperties | undefined => {
-  const { payloadFormat, contentType, responseTopic, correlationData, userProperties } = received
-  const some =
-    payloadFormat !== undefined ||
-    contentType !== undefined ||
-    responseTopic !== undefined ||
-    correlationData !== undefined ||
-    userProperties !== undefined
-  return some ? { payloadFormat, contentType, responseTopic, correlationData, userProperties } : undefined
 }

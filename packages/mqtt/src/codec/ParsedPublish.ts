@@ -7,12 +7,13 @@
  *     properties     5.0 only
  *     payload        what is left
  */
-import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
+import type { QoS } from "@effectmq/messaging/messages/Message"
 import { BodyReader } from "./BodyReader.js"
+import { CheckedProperties, checkedAlias } from "./CheckedProperties.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { PacketLimits } from "./PacketLimits.js"
 import type { ProtocolVersion } from "./Packets.js"
-import { allowed, readProperties } from "./Properties.js"
+import { allowed } from "./Properties.js"
 import type { TopicCache } from "./TopicName.js"
 import { sameAscii } from "./TopicName.js"
 
@@ -42,10 +43,8 @@ export class ParsedPublish {
   topic = ""
   /** 0: none. That it is no more than the maximum the broker announced is for the caller to see. */
   topicAlias = 0
-  messageExpirySeconds: number | undefined = undefined
-  /** True where the packet has any property (alias and expiry included): such a frame cannot be sent on byte for byte. */
-  hasProperties = false
-  properties: MessageProperties | undefined = undefined
+  /** Undefined also if the packet has only an alias. */
+  properties: CheckedProperties | undefined = undefined
 
   /** The topic before, and its size where it is ASCII, else -1: most publishers have one topic. */
   private lastTopic = ""
@@ -77,13 +76,11 @@ export class ParsedPublish {
       throw new MalformedPacket(0x81, "PUBLISH ends inside its topic")
     }
     this.topicAlias = 0
-    this.messageExpirySeconds = undefined
     this.properties = undefined
-    this.hasProperties = false
     if (version === 5) {
       // No properties is one zero byte.
       if (position < frameEnd && buffer[position] === 0) position++
-      else position = this.decodeProperties(buffer, position, frameEnd)
+      else position = this.checkProperties(buffer, position, frameEnd)
     }
     this.topic =
       topicEnd === topicStart && this.topicAlias !== 0 ? "" : this.topicName(buffer, topicStart, topicEnd, topicEnd - topicStart)
@@ -112,47 +109,32 @@ export class ParsedPublish {
   }
 
   private topicName(buffer: Buffer, start: number, end: number, size: number): string {
-    if (buffer === this.buffer && this.repeatsTopic(buffer, start, size)) return this.lastTopic
-    if (size === this.lastSize && sameAscii(this.lastTopic, buffer, start)) return this.lastTopic
+    if (size === this.lastSize && this.repeatsTopic(buffer, start, size)) return this.lastTopic
     const topic = this.topics.get(buffer, start, end)
     this.lastTopic = topic
     this.lastSize = topic.length === size ? size : -1
     return topic
   }
 
-  /** Whether the packet before, in the same chunk, has that topic. Bytes are compared twice as fast as a string. */
+  /** Whether the topic is `lastTopic`, which has that size. Bytes of the same chunk are compared twice as fast as a string. */
   private repeatsTopic(buffer: Buffer, start: number, size: number): boolean {
     const before = this.topicStart
-    if (size === 0 || before >= start || size !== this.topicEnd - before) return false
-    for (let at = 0; at < size; at++) if (buffer[before + at] !== buffer[start + at]) return false
+    if (buffer !== this.buffer || before >= start || size !== this.topicEnd - before)
+      return sameAscii(this.lastTopic, buffer, start)
+    for (let at = size - 1; at >= 0; at--) if (buffer[before + at] !== buffer[start + at]) return false
     return true
   }
 
   /** Gives the position behind the properties. */
-  private decodeProperties(buffer: Buffer, start: number, end: number): number {
+  private checkProperties(buffer: Buffer, start: number, end: number): number {
     // An alias alone, as every packet of a client that uses aliases has it: 3, 0x23, uint16.
     if (start + 4 <= end && buffer[start] === 3 && buffer[start + 1] === 0x23) {
-      const alias = ((buffer[start + 2] as number) << 8) | (buffer[start + 3] as number)
-      if (alias === 0) throw new MalformedPacket(0x94, "topic alias 0", "MQTT-3.3.2-8")
-      this.topicAlias = alias
-      this.hasProperties = true
+      this.topicAlias = checkedAlias(((buffer[start + 2] as number) << 8) | (buffer[start + 3] as number))
       return start + 4
     }
     const reader = new BodyReader(buffer, start, end, this.limits.userPropertiesMax)
-    const received = readProperties(reader, allowed.publish)
-    this.hasProperties = true
-    this.topicAlias = received.topicAlias ?? 0
-    this.messageExpirySeconds = received.messageExpirySeconds
-    const { payloadFormat, contentType, responseTopic, correlationData, userProperties } = received
-    if (
-      payloadFormat !== undefined ||
-      contentType !== undefined ||
-      responseTopic !== undefined ||
-      correlationData !== undefined ||
-      userProperties !== undefined
-    ) {
-      this.properties = { payloadFormat, contentType, responseTopic, correlationData, userProperties }
-    }
+    this.properties = new CheckedProperties(reader, allowed.publish)
+    this.topicAlias = this.properties.topicAlias
     return reader.position
   }
 }

@@ -1,14 +1,11 @@
 /**
  * The properties of MQTT 5 (section 2.2.2): a length, then (identifier, value) pairs.
  *
- * `readProperties` fills one flat record whatever the packet; which identifiers a packet may have is given as a set. A
- * property that comes twice, where it must not, or with a value out of its range is a protocol error. More user properties than
- * there may be are answered with 0x97.
+ * This file has the identifiers and the decoded form, which is one flat record for every packet. `CheckedProperties` has the checks.
  */
+import type { MessageProperties } from "@effectmq/messaging/messages/Message"
 import type { BodyReader } from "./BodyReader.js"
-import { MalformedPacket } from "./MalformedPacket.js"
 import type { UserProperties } from "./Packets.js"
-import { ReasonCode } from "./ReasonCode.js"
 
 /** Identifiers, by the names of the specification. */
 export const PropertyId = {
@@ -63,13 +60,17 @@ export interface ReceivedProperties {
   userProperties: UserProperties | undefined
 }
 
-export type PropertySet = ReadonlySet<number>
+/** Has a 1 at each identifier that is in the set. */
+export type PropertySet = Readonly<Uint8Array>
+
+const setOf = (identifiers: ReadonlyArray<number>): PropertySet =>
+  Uint8Array.from({ length: Math.max(...identifiers) + 1 }, (_, identifier) => (identifiers.includes(identifier) ? 1 : 0))
 
 const id = PropertyId
 
 /** Which properties each packet of a client may have. */
 export const allowed = {
-  connect: new Set<number>([
+  connect: setOf([
     id.sessionExpiryInterval,
     id.receiveMaximum,
     id.maximumPacketSize,
@@ -80,7 +81,7 @@ export const allowed = {
     id.authenticationMethod,
     id.authenticationData
   ]),
-  will: new Set<number>([
+  will: setOf([
     id.willDelayInterval,
     id.payloadFormatIndicator,
     id.messageExpiryInterval,
@@ -90,7 +91,7 @@ export const allowed = {
     id.userProperty
   ]),
   // No subscription identifier: it is the server that adds one [MQTT-3.3.4-6].
-  publish: new Set<number>([
+  publish: setOf([
     id.payloadFormatIndicator,
     id.messageExpiryInterval,
     id.topicAlias,
@@ -99,12 +100,12 @@ export const allowed = {
     id.userProperty,
     id.contentType
   ]),
-  acknowledgement: new Set<number>([id.reasonString, id.userProperty]),
-  subscribe: new Set<number>([id.subscriptionIdentifier, id.userProperty]),
-  unsubscribe: new Set<number>([id.userProperty]),
+  acknowledgement: setOf([id.reasonString, id.userProperty]),
+  subscribe: setOf([id.subscriptionIdentifier, id.userProperty]),
+  unsubscribe: setOf([id.userProperty]),
   // No server reference: it is the server that sends one.
-  disconnect: new Set<number>([id.sessionExpiryInterval, id.reasonString, id.userProperty]),
-  auth: new Set<number>([id.authenticationMethod, id.authenticationData, id.reasonString, id.userProperty])
+  disconnect: setOf([id.sessionExpiryInterval, id.reasonString, id.userProperty]),
+  auth: setOf([id.authenticationMethod, id.authenticationData, id.reasonString, id.userProperty])
 } satisfies Record<string, PropertySet>
 
 const none = (): ReceivedProperties => ({
@@ -128,58 +129,30 @@ const none = (): ReceivedProperties => ({
   userProperties: undefined
 })
 
-const wrong = (message: string, clause = "MQTT-2.2.2"): never => {
-  throw new MalformedPacket(0x82, message, clause)
-}
-
-/** A byte that may only be 0 or 1. */
-const bit = (reader: BodyReader): 0 | 1 => {
-  const value = reader.byte()
-  return value === 0 || value === 1 ? value : wrong("a boolean property is neither 0 nor 1")
-}
-
-/** A number that must not be 0. */
-const positive = (value: number, what: string): number => (value === 0 ? wrong(`${what} of 0`) : value)
-
-/** Reads the property length and the properties. Never called for 3.1 and 3.1.1, which have none. */
-export const readProperties = (reader: BodyReader, set: PropertySet): ReceivedProperties => {
+/** Decodes the reader's remaining bytes, which `CheckedProperties` has checked. */
+export const decodeProperties = (reader: BodyReader): ReceivedProperties => {
   const properties = none()
-  const size = reader.variableByteInteger()
-  const end = reader.position + size
-  if (end > reader.end) throw new MalformedPacket(0x81, "properties longer than their packet")
-  const user: Array<readonly [string, string]> = []
-  let seenLow = 0
-  let seenHigh = 0
-  while (reader.position < end) {
-    const identifier = reader.variableByteInteger()
-    if (!set.has(identifier)) {
-      const known = identifier > 0 && identifier <= 0x2a
-      throw new MalformedPacket(known ? 0x82 : 0x81, `property 0x${identifier.toString(16)} is not allowed here`, "MQTT-2.2.2")
-    }
-    if (identifier === id.userProperty) {
-      if (user.length === reader.userPropertiesMax) {
-        throw new MalformedPacket(ReasonCode.quotaExceeded, `more than ${user.length} user properties`)
-      }
-      user.push([reader.string(), reader.string()])
-      continue
-    }
-    // Every identifier in a set is below 43: two words of bits remember which were there.
-    const seen = identifier < 32 ? seenLow : seenHigh
-    const mask = 1 << (identifier & 31)
-    if ((seen & mask) !== 0) wrong(`property 0x${identifier.toString(16)} twice`)
-    if (identifier < 32) seenLow |= mask
-    else seenHigh |= mask
-    readOne(reader, identifier, properties)
+  let user: Array<readonly [string, string]> | undefined
+  while (reader.remaining > 0) {
+    const identifier = reader.byte()
+    if (identifier === id.userProperty) (user ??= []).push([reader.string(), reader.string()])
+    else readOne(reader, identifier, properties)
   }
-  if (reader.position !== end) throw new MalformedPacket(0x81, "a property crosses the end of the properties")
-  if (user.length > 0) properties.userProperties = user
+  properties.userProperties = user
   return properties
+}
+
+/** The properties of a PUBLISH or a will that travel with the message, or undefined if there are none. */
+export const messagePropertiesOf = (received: ReceivedProperties): MessageProperties | undefined => {
+  const { payloadFormat, contentType, responseTopic, correlationData, userProperties } = received
+  if ((payloadFormat ?? contentType ?? responseTopic ?? correlationData ?? userProperties) === undefined) return undefined
+  return { payloadFormat, contentType, responseTopic, correlationData, userProperties }
 }
 
 const readOne = (reader: BodyReader, identifier: number, properties: ReceivedProperties): void => {
   switch (identifier) {
     case id.payloadFormatIndicator:
-      properties.payloadFormat = bit(reader)
+      properties.payloadFormat = reader.byte() === 1 ? 1 : 0
       return
     case id.messageExpiryInterval:
       properties.messageExpirySeconds = reader.uint32()
@@ -188,13 +161,13 @@ const readOne = (reader: BodyReader, identifier: number, properties: ReceivedPro
       properties.contentType = reader.string()
       return
     case id.responseTopic:
-      properties.responseTopic = responseTopic(reader.string())
+      properties.responseTopic = reader.string()
       return
     case id.correlationData:
       properties.correlationData = reader.binary()
       return
     case id.subscriptionIdentifier:
-      properties.subscriptionIdentifier = positive(reader.variableByteInteger(), "subscription identifier")
+      properties.subscriptionIdentifier = reader.variableByteInteger()
       return
     case id.sessionExpiryInterval:
       properties.sessionExpirySeconds = reader.uint32()
@@ -206,42 +179,30 @@ const readOne = (reader: BodyReader, identifier: number, properties: ReceivedPro
       properties.authenticationData = reader.binary()
       return
     case id.requestProblemInformation:
-      properties.requestProblemInformation = bit(reader) === 1
+      properties.requestProblemInformation = reader.byte() === 1
       return
     case id.willDelayInterval:
       properties.willDelaySeconds = reader.uint32()
       return
     case id.requestResponseInformation:
-      properties.requestResponseInformation = bit(reader) === 1
+      properties.requestResponseInformation = reader.byte() === 1
       return
     case id.reasonString:
       properties.reasonString = reader.string()
       return
     case id.receiveMaximum:
-      properties.receiveMaximum = positive(reader.uint16(), "receive maximum")
+      properties.receiveMaximum = reader.uint16()
       return
     case id.topicAliasMaximum:
       properties.topicAliasMaximum = reader.uint16()
       return
-    case id.topicAlias: {
-      // [MQTT-3.3.2-8]
-      const alias = reader.uint16()
-      if (alias === 0) throw new MalformedPacket(0x94, "topic alias 0", "MQTT-3.3.2-8")
-      properties.topicAlias = alias
+    case id.topicAlias:
+      properties.topicAlias = reader.uint16()
       return
-    }
     case id.maximumPacketSize:
-      properties.maximumPacketSize = positive(reader.uint32(), "maximum packet size")
+      properties.maximumPacketSize = reader.uint32()
       return
     default:
       throw new Error(`property 0x${identifier.toString(16)} is in a set and not read`)
   }
-}
-
-const responseTopic = (topic: string): string => {
-  // [MQTT-3.3.2-13], [MQTT-3.3.2-14]
-  if (topic.length === 0 || topic.includes("+") || topic.includes("#")) {
-    throw new MalformedPacket(0x82, "an empty response topic, or one with wildcards", "MQTT-3.3.2-14")
-  }
-  return topic
 }

@@ -4,6 +4,8 @@
  * Their size is known before anything is written. Diagnostics (reason string, then user properties) are added only while the
  * packet stays within the client's Maximum Packet Size; where the rest alone is larger, nothing is written [MQTT-3.1.2-24].
  */
+import { copyBytes } from "@effectmq/bytes/CopyBytes"
+import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
 import type { Diagnostics, Output } from "./Packets.js"
 
 /** How many bytes the variable byte integer `value` takes. */
@@ -22,76 +24,93 @@ export const writeVariableByteInteger = (buffer: Buffer, position: number, value
   return at
 }
 
+const empty = Buffer.alloc(0)
+const capacityMin = 128
+
 /** Encoded properties, without their length in front. Values that are undefined are left out. */
 export class PropertyWriter {
-  private readonly parts: Array<Uint8Array> = []
+  private bytes = empty
   size = 0
 
-  private add(part: Uint8Array): void {
-    this.parts.push(part)
-    this.size += part.length
-  }
-
   bit(identifier: number, value: boolean | undefined): void {
-    if (value !== undefined) this.add(Uint8Array.of(identifier, value ? 1 : 0))
+    if (value !== undefined) this.byte(identifier, value ? 1 : 0)
   }
 
   byte(identifier: number, value: number | undefined): void {
-    if (value !== undefined) this.add(Uint8Array.of(identifier, value))
+    if (value === undefined) return
+    this.number(identifier, 1)
+    this.number(value, 1)
   }
 
   uint16(identifier: number, value: number | undefined): void {
-    if (value !== undefined) this.add(Uint8Array.of(identifier, value >> 8, value))
+    if (value === undefined) return
+    this.number(identifier, 1)
+    this.number(value, 2)
   }
 
   uint32(identifier: number, value: number | undefined): void {
-    if (value !== undefined) this.add(Uint8Array.of(identifier, value >>> 24, value >>> 16, value >>> 8, value))
-  }
-
-  integer(identifier: number, value: number): void {
-    const part = Buffer.alloc(1 + variableByteIntegerSize(value))
-    part[0] = identifier
-    writeVariableByteInteger(part, 1, value)
-    this.add(part)
+    if (value === undefined) return
+    this.number(identifier, 1)
+    this.number(value, 4)
   }
 
   string(identifier: number, value: string | undefined): void {
     if (value === undefined) return
-    this.add(Uint8Array.of(identifier))
-    this.field(Buffer.from(value, "utf8"))
+    this.number(identifier, 1)
+    this.text(value)
   }
 
   binary(identifier: number, value: Uint8Array | undefined): void {
     if (value === undefined) return
-    this.add(Uint8Array.of(identifier))
-    this.field(value)
+    this.number(identifier, 1)
+    this.beginField(value.length)
+    this.size = copyBytes(this.bytes, this.size, value, 0, value.length)
   }
 
   pair(identifier: number, name: string, value: string): void {
-    this.add(Uint8Array.of(identifier))
-    this.field(Buffer.from(name, "utf8"))
-    this.field(Buffer.from(value, "utf8"))
-  }
-
-  private field(bytes: Uint8Array): void {
-    if (bytes.length > 65_535) throw new Error(`a property of ${bytes.length} bytes; 65535 is the most there can be`)
-    this.add(Uint8Array.of(bytes.length >> 8, bytes.length))
-    this.add(bytes)
+    this.string(identifier, name)
+    this.text(value)
   }
 
   /** Takes all of `other`. */
   append(other: PropertyWriter): void {
-    for (const part of other.parts) this.add(part)
+    this.reserve(other.size)
+    this.size = other.writeTo(this.bytes, this.size)
   }
 
   /** Writes the properties' bytes at `position`; gives the position behind them. */
   writeTo(buffer: Buffer, position: number): number {
-    let at = position
-    for (const part of this.parts) {
-      buffer.set(part, at)
-      at += part.length
-    }
-    return at
+    return copyBytes(buffer, position, this.bytes, 0, this.size)
+  }
+
+  view(): Buffer {
+    return this.bytes.subarray(0, this.size)
+  }
+
+  private text(value: string): void {
+    const size = utf8SizeBytes(value)
+    this.beginField(size)
+    this.size = writeUtf8(this.bytes, this.size, value, size)
+  }
+
+  /** Writes the length of a string or of binary data, and makes room for the bytes. */
+  private beginField(size: number): void {
+    if (size > 65_535) throw new Error(`a property of ${size} bytes; 65535 is the most there can be`)
+    this.number(size, 2)
+    this.reserve(size)
+  }
+
+  /** Big-endian. */
+  private number(value: number, size: number): void {
+    this.reserve(size)
+    for (let shift = 8 * (size - 1); shift >= 0; shift -= 8) this.bytes[this.size++] = value >>> shift
+  }
+
+  private reserve(size: number): void {
+    if (this.size + size <= this.bytes.length) return
+    const grown = Buffer.allocUnsafe(Math.max(capacityMin, 2 * this.size + size))
+    this.writeTo(grown, 0)
+    this.bytes = grown
   }
 }
 

@@ -3,13 +3,14 @@
  *
  * What most subscribers of a message get differs in the first byte and the packet id alone. So a message remembers its encoded
  * forms (`PublishFrames`, kept in `Message.cache`): the first subscriber of a kind has it encoded, the others have it copied
- * and two places patched. A message that came in from an MQTT client remembers the frame it came in (`receivedFrame`), where
- * it has no properties: then it is never encoded at all. A large payload is not copied: all subscribers share it. What only one
- * subscriber has (`PublishExtras`) is encoded for it alone.
+ * and two places patched. A message that came in from an MQTT client remembers the frame it came in (`receivedFrame`). For subscribers
+ * of that kind it is never encoded at all, and its expiry is a third place to patch. Other subscribers still get a copy of the received
+ * properties. A large payload is not copied: all subscribers share it. What only one subscriber has (`PublishExtras`) is encoded for it alone.
  */
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
-import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
+import type { EncodedProperties, MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
+import { aliasBytes, CheckedProperties, expiryBytes } from "./CheckedProperties.js"
 import type { Output, ProtocolVersion } from "./Packets.js"
 import type { ParsedPublish } from "./ParsedPublish.js"
 import { PropertyId as id } from "./Properties.js"
@@ -22,6 +23,8 @@ export interface PublishContent {
   readonly payloadStart: number
   readonly payloadEnd: number
   readonly properties: MessageProperties | undefined
+  /** If it is present, `properties` is not read. */
+  readonly encodedProperties?: EncodedProperties | undefined
   /** The encoder's own: `receivedFrame` or undefined at first, then `PublishFrames`. */
   cache: unknown
 }
@@ -64,11 +67,16 @@ export class PublishFrames {
   ) {}
 }
 
+const checkedOf = ({ encodedProperties }: PublishContent): CheckedProperties | undefined =>
+  encodedProperties instanceof CheckedProperties ? encodedProperties : undefined
+
 const framesOf = (content: PublishContent): PublishFrames | undefined => {
   const { cache, bytes, payloadEnd } = content
   if (typeof cache !== "number") return cache as PublishFrames | undefined
+  // These forms are for subscribers without extras, so none of them has an expiry.
+  if (checkedOf(content)?.messageExpirySeconds !== undefined) return undefined
   const kind = (cache & 3) as Kind
-  return new PublishFrames(kind, bytes, cache >> 2, payloadEnd, receivedIdOffset(content, kind, cache >> 2), undefined)
+  return new PublishFrames(kind, bytes, cache >> 2, payloadEnd, packetIdOffset(bytes, cache >> 2, kind), undefined)
 }
 
 const find = (content: PublishContent, kind: Kind): PublishFrames | undefined => {
@@ -86,15 +94,19 @@ const add = (content: PublishContent, kind: Kind): PublishFrames => {
 
 /**
  * The frame that a message came in, for `Message.cache`: where in the message's bytes it begins, and its kind, in one number. Its
- * end is the payload's. Undefined where it cannot be sent on as it is (properties, aliases). Not to be used where the broker
+ * end is the payload's. Undefined where it cannot be sent on as it is (it has an alias). Not to be used where the broker
  * changes topic or payload on the way.
  */
 export const receivedFrame = (publish: ParsedPublish, version: ProtocolVersion): number | undefined =>
-  publish.hasProperties ? undefined : (publish.frameStart << 2) | kindOf(version, publish.qos)
+  publish.topicAlias !== 0 ? undefined : (publish.frameStart << 2) | kindOf(version, publish.qos)
 
-/** Between packet id and payload there is nothing, or in version 5 the length of no properties. */
-const receivedIdOffset = (content: PublishContent, kind: Kind, start: number): number =>
-  (kind & 1) === 0 ? 0 : content.payloadStart - (kind === 3 ? 3 : 2) - start
+/** Whether the frame that the message came in has a place for each of the extras, and for no other. */
+const fitsExtras = (checked: CheckedProperties | undefined, extras: PublishExtras | undefined): boolean => {
+  const hasExpiry = checked?.messageExpirySeconds !== undefined
+  if (extras === undefined) return !hasExpiry
+  const { messageExpirySeconds, subscriptionIdentifiers, topicAlias } = extras
+  return topicAlias === 0 && subscriptionIdentifiers === undefined && hasExpiry === (messageExpirySeconds !== undefined)
+}
 
 /**
  * Writes one PUBLISH. `dup` is for a repeated QoS 1 or 2 delivery; `packetId` is ignored for QoS 0. False, with nothing written,
@@ -108,21 +120,28 @@ export const encodePublish = (
   retain: boolean,
   dup: boolean,
   packetId: number,
-  extras: PublishExtras | undefined,
+  givenExtras: PublishExtras | undefined,
   packetSizeMax: number
 ): boolean => {
   // DUP is 0 for QoS 0 [MQTT-3.3.1-2].
   const first = 0x30 | (dup && qos > 0 ? 8 : 0) | (qos << 1) | (retain ? 1 : 0)
-  if ((extras !== undefined && version === 5) || content.payloadEnd - content.payloadStart >= sharedPayloadMin) {
-    return encodeWhole(out, first, version, content, packetId, version === 5 ? extras : undefined, packetSizeMax) > 0
-  }
+  const extras = version === 5 ? givenExtras : undefined
+  const isShared = content.payloadEnd - content.payloadStart >= sharedPayloadMin
   const kind = kindOf(version, qos)
   const { cache } = content
-  if (typeof cache === "number" && (cache & 3) === kind) {
-    const start = cache >> 2
-    const idOffset = receivedIdOffset(content, kind, start)
-    return copyFrame(out, first, content.bytes, start, content.payloadEnd, idOffset, packetId, packetSizeMax)
+  if (!isShared && typeof cache === "number" && (cache & 3) === kind) {
+    const checked = checkedOf(content)
+    if (fitsExtras(checked, extras)) {
+      const { bytes, payloadEnd } = content
+      const start = cache >> 2
+      if (!copyFrame(out, first, bytes, start, payloadEnd, packetIdOffset(bytes, start, kind), packetId, packetSizeMax))
+        return false
+      if (checked !== undefined && extras?.messageExpirySeconds !== undefined)
+        writeExpiry(out.buffer, out.length - (payloadEnd - checked.expiryAt), extras.messageExpirySeconds)
+      return true
+    }
   }
+  if (isShared || extras !== undefined) return encodeWhole(out, first, version, content, packetId, extras, packetSizeMax) > 0
   const frame = find(content, kind)
   if (frame?.buffer !== undefined) {
     const { buffer, start, end, packetIdAt } = frame
@@ -135,16 +154,17 @@ export const encodePublish = (
     // What was written ends at `out.length`, wherever `reserve` has put it.
     frame.buffer = Buffer.from(out.buffer.subarray(out.length - size, out.length))
     frame.end = size
-    frame.packetIdAt = qos === 0 ? 0 : packetIdOffset(frame.buffer)
+    frame.packetIdAt = packetIdOffset(frame.buffer, 0, kind)
   }
   return true
 }
 
-/** Where the packet id is in a whole frame: behind the topic. */
-const packetIdOffset = (frame: Buffer): number => {
-  let at = 1
-  while ((frame[at++] as number) > 127);
-  return at + 2 + frame.readUInt16BE(at)
+/** The offset of the packet id, which follows the topic, in the frame that begins at `start`. It is 0 for a kind without one. */
+const packetIdOffset = (bytes: Buffer, start: number, kind: Kind): number => {
+  if ((kind & 1) === 0) return 0
+  let at = start + 1
+  while ((bytes[at++] as number) > 127);
+  return at + 2 + (((bytes[at] as number) << 8) | (bytes[at + 1] as number)) - start
 }
 
 const copyFrame = (
@@ -183,11 +203,12 @@ const encodeWhole = (
   const topic = extras?.topicOmitted === true ? "" : content.topic
   const topicSize = utf8SizeBytes(topic)
   let body = 2 + topicSize + idSize + payloadEnd - payloadStart
+  const checked = checkedOf(content)
   let properties: Buffer = none
   let propertiesSize = 0
   if (version === 5) {
-    if (content.properties !== undefined) properties = carriedProperties(content, content.properties)
-    propertiesSize = properties.length + (extras === undefined ? 0 : extrasSize(extras))
+    if (checked === undefined && content.properties !== undefined) properties = carriedProperties(content, content.properties)
+    propertiesSize = (checked?.carriedBytes ?? properties.length) + (extras === undefined ? 0 : extrasSize(extras))
     body += variableByteIntegerSize(propertiesSize) + propertiesSize
   }
   const size = 1 + variableByteIntegerSize(body) + body
@@ -211,7 +232,7 @@ const encodeWhole = (
   if (version === 5) {
     at = writeVariableByteInteger(buffer, at, propertiesSize)
     if (extras !== undefined) at = writeExtras(buffer, at, extras)
-    if (properties.length > 0) at += properties.copy(buffer, at)
+    at = checked?.writeCarried(buffer, at) ?? copyBytes(buffer, at, properties, 0, properties.length)
   }
   if (!isShared) copyBytes(buffer, at, bytes, payloadStart, payloadEnd)
   out.length += copied
@@ -231,19 +252,23 @@ const carriedProperties = (content: PublishContent, properties: MessagePropertie
   writer.string(id.responseTopic, properties.responseTopic)
   writer.binary(id.correlationData, properties.correlationData)
   for (const [name, value] of properties.userProperties ?? []) writer.pair(id.userProperty, name, value)
-  const buffer = Buffer.allocUnsafe(writer.size)
-  writer.writeTo(buffer, 0)
+  const buffer = writer.view()
   add(content, carried).buffer = buffer
   return buffer
 }
 
 const extrasSize = (extras: PublishExtras): number => {
-  let size = (extras.topicAlias === 0 ? 0 : 3) + (extras.messageExpirySeconds === undefined ? 0 : 5)
+  let size = (extras.topicAlias === 0 ? 0 : aliasBytes) + (extras.messageExpirySeconds === undefined ? 0 : expiryBytes)
   const { subscriptionIdentifiers } = extras
   if (subscriptionIdentifiers !== undefined) {
     for (const identifier of subscriptionIdentifiers) size += 1 + variableByteIntegerSize(identifier)
   }
   return size
+}
+
+const writeExpiry = (buffer: Buffer, at: number, seconds: number): number => {
+  buffer[at] = id.messageExpiryInterval
+  return buffer.writeUInt32BE(seconds, at + 1)
 }
 
 const writeExtras = (buffer: Buffer, position: number, extras: PublishExtras): number => {
@@ -252,12 +277,9 @@ const writeExtras = (buffer: Buffer, position: number, extras: PublishExtras): n
     buffer[at] = id.topicAlias
     buffer[at + 1] = extras.topicAlias >> 8
     buffer[at + 2] = extras.topicAlias
-    at += 3
+    at += aliasBytes
   }
-  if (extras.messageExpirySeconds !== undefined) {
-    buffer[at] = id.messageExpiryInterval
-    at = buffer.writeUInt32BE(extras.messageExpirySeconds, at + 1)
-  }
+  if (extras.messageExpirySeconds !== undefined) at = writeExpiry(buffer, at, extras.messageExpirySeconds)
   if (extras.subscriptionIdentifiers !== undefined) {
     for (const identifier of extras.subscriptionIdentifiers) {
       buffer[at] = id.subscriptionIdentifier

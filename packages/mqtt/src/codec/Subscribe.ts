@@ -7,7 +7,8 @@ import type { QoS } from "@effectmq/messaging/messages/Message"
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { ProtocolVersion, SubscribeEntry, SubscribePacket } from "./Packets.js"
-import { allowed, readProperties } from "./Properties.js"
+import { readProperties } from "./CheckedProperties.js"
+import { allowed } from "./Properties.js"
 import { ReasonCode } from "./ReasonCode.js"
 
 /** A topic filter: a string of at least one character [MQTT-4.7.3-1]. */

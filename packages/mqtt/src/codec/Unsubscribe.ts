@@ -4,7 +4,8 @@
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { ProtocolVersion, UnsubscribePacket } from "./Packets.js"
-import { allowed, readProperties } from "./Properties.js"
+import { readProperties } from "./CheckedProperties.js"
+import { allowed } from "./Properties.js"
 import { ReasonCode } from "./ReasonCode.js"
 import { readFilter, tooManyFilters } from "./Subscribe.js"
 

@@ -9,15 +9,20 @@ import { MalformedPacket } from "./MalformedPacket.js"
 /** Whether the bytes are well-formed UTF-8, as a payload with format indicator 1 must be [MQTT5 3.3.2.3.2]. */
 export const isUtf8Range = (buffer: Buffer, start: number, end: number): boolean => isUtf8(buffer.subarray(start, end))
 
-/** The text in `buffer[start, end)`. Throws `MalformedPacket` where it is no MQTT string. */
-export const decodeUtf8 = (buffer: Buffer, start: number, end: number): string => {
-  let ascii = true
+/** Returns whether `buffer[start, end)` is ASCII. Throws `MalformedPacket` if it is no MQTT string. */
+export const checkUtf8 = (buffer: Buffer, start: number, end: number): boolean => {
+  // Only the byte 0 and the bytes from 128 on set the eighth bit.
+  let bits = 0
   for (let i = start; i < end; i++) {
     const byte = buffer[i] as number
-    if (byte === 0) throw new MalformedPacket(0x81, "U+0000 in a string", "MQTT-1.5.4-2")
-    if (byte > 127) ascii = false
+    bits |= byte | (byte - 1)
   }
-  if (ascii) return buffer.toString("latin1", start, end)
-  if (!isUtf8(buffer.subarray(start, end))) throw new MalformedPacket(0x81, "ill-formed UTF-8 in a string", "MQTT-1.5.4-1")
-  return buffer.toString("utf8", start, end)
+  if ((bits & 0x80) === 0) return true
+  if (bits < 0) throw new MalformedPacket(0x81, "U+0000 in a string", "MQTT-1.5.4-2")
+  if (!isUtf8Range(buffer, start, end)) throw new MalformedPacket(0x81, "ill-formed UTF-8 in a string", "MQTT-1.5.4-1")
+  return false
 }
+
+/** The text in `buffer[start, end)`. Throws `MalformedPacket` if it is no MQTT string. */
+export const decodeUtf8 = (buffer: Buffer, start: number, end: number): string =>
+  buffer.toString(checkUtf8(buffer, start, end) ? "latin1" : "utf8", start, end)

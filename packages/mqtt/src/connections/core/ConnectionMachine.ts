@@ -283,7 +283,7 @@ export abstract class ConnectionMachine
     subscriptionIds: ReadonlyArray<number> | undefined,
     isTraced = false
   ): boolean {
-    if (message.properties !== undefined && !isTraced && this.context.pipeline?.spans.isOn === true) {
+    if (message.mayHaveProperties && !isTraced && this.context.pipeline?.spans.isOn === true) {
       return this.publishTraced(message, qos, packetId, dup, retain, subscriptionIds)
     }
     const { connection, version, packetSizeMax } = this

@@ -109,7 +109,7 @@ const afterJudging = (
   if (context.accessEvents?.isRead === true && reasonCode !== ReasonCode.topicNameInvalid) {
     reportCheck(machine, "publish", topic, reasonCode === 0, isCached)
   }
-  if (reasonCode === 0 && publish.properties?.payloadFormat === 1 && !isText(publish)) {
+  if (reasonCode === 0 && publish.properties?.isText === true && !isText(publish)) {
     reasonCode = ReasonCode.payloadFormatInvalid
   }
   const { pipeline } = context
@@ -272,7 +272,8 @@ const refuse = (machine: ConnectionMachine, token: number, reasonCode: number): 
 }
 
 const messageOf = (machine: ConnectionMachine, publish: ParsedPublish, origin: string | undefined): Message => {
-  const { qos, messageExpirySeconds } = publish
+  const { qos } = publish
+  const messageExpirySeconds = publish.properties?.messageExpirySeconds
   const nowMs = machine.context.receivedAtMs
   return new Message(
     machine.lastTarget,
@@ -313,7 +314,7 @@ const send = (
 }
 
 const isIntercepted = (machine: ConnectionMachine, pipeline: Pipeline, { properties }: ParsedPublish): boolean => {
-  if (properties?.userProperties !== undefined) return pipeline.isActiveFor(properties.userProperties)
+  if (properties?.hasUserProperties === true) return pipeline.isActiveFor(properties)
   machine.isPipelineIdle ||= !pipeline.isActiveFor(undefined)
   return !machine.isPipelineIdle
 }
