@@ -3,7 +3,7 @@
  *
  * QoS 0: whole chunks of encoded packets; the group's window, counted in messages, keeps what is under way bounded, so that
  * no broker is measured while it drops. QoS 1: a ring of packets with rising packet identifiers, at most `window`
- * unacknowledged.
+ * unacknowledged. The ring can cycle through several topics of one length.
  */
 import * as packets from "./packets.mjs"
 
@@ -14,36 +14,42 @@ export class Publisher {
   sent = 0
   acknowledged = 0
 
-  constructor(client, group, { topic, payload, qos, window, chunkMessagesMax, ringPacketsMax = ringPackets }) {
+  constructor(
+    client,
+    group,
+    { topic, topics = [topic], properties, payload, qos, window, chunkMessagesMax, ringPacketsMax = ringPackets }
+  ) {
     this.client = client
     this.group = group
     this.qos = qos
     this.window = window
-    this.size = packets.publish(topic, payload, qos).length
+    const templates = topics.map((name) => packets.publish(name, payload, qos, 1, properties))
+    this.size = templates[0].length
     if (qos === 0) {
       this.chunkMessages = Math.max(1, Math.min(Math.floor(chunkBytesMax / this.size), chunkMessagesMax))
-      this.chunk = Buffer.concat(new Array(this.chunkMessages).fill(packets.publish(topic, payload, 0)))
+      this.chunk = Buffer.concat(new Array(this.chunkMessages).fill(templates[0]))
     } else {
-      this.ring = Publisher.ringOf(topic, payload, qos, this.size, ringPacketsMax)
+      this.ring = Publisher.ringOf(templates, packets.packetIdOffset(this.size, topics[0]), ringPacketsMax)
     }
     this.ackBytes = 0
     client.onDrain = () => this.pump()
-    client.onBytes = (_bytes, length) => {
-      // Acknowledgements of 4 bytes each are all that a publisher receives.
+    let ackSize = 0
+    client.onBytes = (bytes, length) => {
+      // A publisher receives only acknowledgements of one size. In MQTT 5, that size depends on the broker.
+      ackSize ||= 2 + bytes[1]
       this.ackBytes += length
-      this.acknowledged = this.ackBytes >> 2
+      this.acknowledged = Math.floor(this.ackBytes / ackSize)
       this.pump()
     }
   }
 
-  static ringOf(topic, payload, qos, size, packetsMax = ringPackets) {
+  static ringOf(templates, idOffset, packetsMax) {
+    const size = templates[0].length
     const count = Math.min(packetsMax, Math.max(1024, Math.floor((8 * 1024 * 1024) / size)))
-    const one = packets.publish(topic, payload, qos)
-    const at = packets.packetIdOffset(size, topic)
     const ring = Buffer.allocUnsafe(count * size)
     for (let i = 0; i < count; i++) {
-      one.copy(ring, i * size)
-      ring.writeUInt16BE(i + 1, i * size + at)
+      templates[i % templates.length].copy(ring, i * size)
+      ring.writeUInt16BE(i + 1, i * size + idOffset)
     }
     return { bytes: ring, count }
   }

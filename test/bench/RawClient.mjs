@@ -13,6 +13,9 @@ const shared = Buffer.allocUnsafe(1024 * 1024)
 /** What most TLS clients offer first. It is named, because the default follows the machine's OpenSSL configuration and decides most of a handshake's cost. */
 export const keyExchange = "X25519"
 
+/** The size of a packet of less than 130 bytes, or 0 while it is incomplete. */
+const firstPacketSize = (bytes) => (bytes.length >= 2 && bytes.length >= 2 + bytes[1] ? 2 + bytes[1] : 0)
+
 export class RawClient {
   onBytes = () => {}
   onDrain = () => {}
@@ -26,11 +29,12 @@ export class RawClient {
       let head = Buffer.alloc(0)
       client.onBytes = (bytes, length) => {
         head = Buffer.concat([head, bytes.subarray(0, length)])
-        if (head.length < 4) return
+        const size = firstPacketSize(head)
+        if (size === 0) return
         if (head[0] !== 0x20 || head[3] !== 0) reject(new Error(`${clientId} was refused: ${head.toString("hex")}`))
         client.onBytes = () => {}
         options.onAccepted?.(client)
-        if (head.length > 4) client.onBytes(head.subarray(4), head.length - 4)
+        if (head.length > size) client.onBytes(head.subarray(size), head.length - size)
         resolve(client)
       }
       client.socket = (options.isTls ? connectTls : connectSocket)({
@@ -65,17 +69,18 @@ export class RawClient {
     })
   }
 
-  subscribe(filter, qos) {
+  subscribe(filter, qos, version) {
     return new Promise((resolve, reject) => {
       let head = Buffer.alloc(0)
       this.onBytes = (bytes, length) => {
         head = Buffer.concat([head, bytes.subarray(0, length)])
-        if (head.length < 5) return
+        const size = firstPacketSize(head)
+        if (size === 0) return
         this.onBytes = () => {}
-        if (head[0] === 0x90 && head[4] !== 0x80) resolve()
+        if (head[0] === 0x90 && head[size - 1] < 0x80) resolve()
         else reject(new Error(`subscription to ${filter} was refused`))
       }
-      this.socket.write(packets.subscribe(filter, qos))
+      this.socket.write(packets.subscribe(filter, qos, version))
     })
   }
 

@@ -89,6 +89,24 @@ export const cases = {
   }),
   "qos1-large": throughput({ title: "10 pairs, QoS 1, 1 KiB", ...large, among: beside, must: { factor: 5 } }),
   "qos1-tls": throughput({ title: "the same over TLS", ...large, isTls: true, among: beside, must: { factor: 1 } }),
+  "qos1-16k": throughput({
+    title: "10 pairs, QoS 1, 16 KiB, window 20",
+    qos: 1,
+    payloadBytes: 16 * 1024,
+    window: 20,
+    groupWindow: 40,
+    among: beside,
+    must: { factor: 1 }
+  }),
+  "qos1-gateways": throughput({
+    title: "10 pairs, QoS 1, MQTT 5 with seven properties, 20,000 topics, 120 bytes",
+    qos: 1,
+    devices: 2000,
+    payloadBytes: 120,
+    groupWindow: 1000,
+    among: beside,
+    must: { factor: 5 }
+  }),
   "fan-out": throughput({
     title: "1 publisher, 50 subscribers, QoS 0",
     publishers: 1,

@@ -26,9 +26,9 @@ const result = await kinds[options.kind](options, {
   openAll,
   open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, ...more }),
   /** Publishers may be on another broker, or come in any order: processes behind one port take connections in turn. */
-  openPublisher: async (clientId) => {
+  openPublisher: async (clientId, more) => {
     if (options.isShuffled) await new Promise((resolve) => setTimeout(resolve, Math.random() * 100))
-    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls })
+    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls, ...more })
   }
 })
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))
