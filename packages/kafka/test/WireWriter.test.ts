@@ -13,3 +13,11 @@ it("sends adjacent batches as one piece without a copy, and joins no others", ()
   ])
   expect(writer.buffer.subarray(0, writer.position)).toEqual(Buffer.concat(apart))
 })
+
+it("sends many small batches as one piece", () => {
+  const batches = Array.from({ length: 200 }, (_, index) => Buffer.alloc(100 + index, index))
+  const writer = new WireWriter()
+  writer.batches(batches)
+  expect(writer.buffer.readInt32BE()).toBe(Buffer.concat(batches).length)
+  expect(writer.shared).toEqual([{ at: 4, bytes: Buffer.concat(batches) }])
+})

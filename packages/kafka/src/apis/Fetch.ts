@@ -34,6 +34,7 @@ import {
 import { type FetchEntry, FetchSet } from "../sessions/FetchSet.js"
 import type { EntryRead, readEntry } from "../fetch/readEntry.js"
 import { type Collected, collectReads } from "../fetch/collectReads.js"
+import { dropIfOutdated, isCaughtUp, readableTopic } from "../fetch/keptEntries.js"
 import { elementsAtOnceMax, encodeInSteps } from "../requests/encodeInSteps.js"
 import { traceFetch } from "../fetch/observeConsumer.js"
 import { RackReads } from "../fetch/replicas/RackReads.js"
@@ -127,9 +128,12 @@ const answerOf = ({ index }: FetchEntry, read: EntryRead): PartitionAnswer => ({
   records: read.batches
 })
 
-/** Takes the request's partitions in, and lets go of those that it forgets. */
-const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData, isolationLevel, topics }: Request, call: Call) {
+/** Adds the request's partitions to the set, and removes those that it forgets. A full request forgets all that it does not name. */
+const follow = Effect.fnUntraced(function* (set: FetchSet, request: Request, call: Call, { isFull, read }: PollOptions) {
+  const { forgottenTopicsData, isolationLevel, topics } = request
   const { budget } = call.session
+  const hasKeptEntries = isFull && set.size > 0
+  if (isFull) set.beginRound()
   set.isCommittedOnly = isolationLevel === readCommitted
   for (const { partitions, topic, topicId } of forgottenTopicsData) {
     for (const index of partitions) {
@@ -138,13 +142,21 @@ const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData
     }
   }
   for (const { partitions, topic, topicId } of topics) {
+    const readable = hasKeptEntries ? readableTopic(call.client, topic, topicId) : undefined
     for (const { currentLeaderEpoch, fetchOffset, partition, partitionMaxBytes } of partitions) {
       if (budget.charge(entryUnits)) yield* nextTurn(call)
       const entry = set.want(topic, topicId, partition)
       entry.offset = fetchOffset
       entry.bytesMax = partitionMaxBytes
       entry.leaderEpoch = currentLeaderEpoch
+      if (hasKeptEntries) dropIfOutdated(entry, readable, call.client)
+      // A reader for a rack may redirect the client, even from a partition that has nothing new.
+      if (!hasKeptEntries || read !== undefined || !isCaughtUp(entry)) set.ready.add(entry)
     }
+  }
+  for (const entry of hasKeptEntries ? set.entries() : []) {
+    if (budget.charge(1)) yield* nextTurn(call)
+    if (set.isLeftOut(entry)) set.forget(entry.topic, entry.topicId, entry.index)
   }
 })
 
@@ -248,15 +260,10 @@ const throttled = (set: FetchSet, call: Call, isFull: boolean): Response => {
   return { errorCode: ErrorCode.none, sessionId: isFull ? 0 : set.id, responses: [], throttleTimeMs: throttleReading(call, 0) }
 }
 
-const poll = Effect.fnUntraced(function* (
-  set: FetchSet,
-  request: Request,
-  call: Call,
-  { bytesMax, isFull, read, sentBytes }: PollOptions,
-  sent: Counter
-) {
-  yield* follow(set, request, call)
-  if (set.id !== 0 && !set.reserve(call.session.elementsMax)) {
+const poll = Effect.fnUntraced(function* (set: FetchSet, request: Request, call: Call, options: PollOptions, sent: Counter) {
+  const { bytesMax, isFull, read, sentBytes } = options
+  yield* follow(set, request, call, options)
+  if (call.session.fetches === set && !set.reserve(call.session.elementsMax)) {
     call.session.fetches = undefined
     set.id = 0
     if (!isFull) return refused(ErrorCode.fetchSessionIdNotFound)
@@ -316,14 +323,15 @@ export const fetch = api(
       const { sessionEpoch, sessionId } = request
       if (sessionEpoch === noSession || sessionEpoch === newSession) {
         // A full request ends the session that it names.
-        if (session.fetches?.id === sessionId) session.endFetches()
+        if (sessionId !== 0 && session.fetches?.id === sessionId) session.endFetches()
         const isLasting = sessionEpoch === newSession
+        if (!isLasting && session.fetches?.id === 0) return serve(session.fetches, request, call, true)
         const set = new FetchSet(isLasting ? (lastId = (lastId % 0x7fffffff) + 1) : 0, session.budget.memory)
-        if (isLasting) session.beginFetches(set)
+        if (isLasting || session.fetches === undefined) session.beginFetches(set)
         return serve(set, request, call, true)
       }
       const set = session.fetches
-      if (set === undefined || set.id !== sessionId) return refused(ErrorCode.fetchSessionIdNotFound)
+      if (set === undefined || sessionId === 0 || set.id !== sessionId) return refused(ErrorCode.fetchSessionIdNotFound)
       if (set.epoch !== sessionEpoch) return refused(ErrorCode.invalidFetchSessionEpoch)
       set.epoch = set.epoch === 0x7fffffff ? 1 : set.epoch + 1
       return serve(set, request, call, false)

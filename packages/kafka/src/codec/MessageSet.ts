@@ -13,11 +13,12 @@
  *
  * A message set is a sequence of such messages. The value of a compressed message is another message set.
  */
-import * as zlib from "node:zlib"
+import { crc32 } from "node:zlib"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { batchLayout, batchMagic, type Compression } from "@effectmq/schemas/record/RecordBatch"
+import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { ErrorCode } from "./ErrorCode.js"
 
 export interface OldMessage {
@@ -31,10 +32,6 @@ export const batchesSince = { produce: 3, fetch: 4 } as const
 
 const codecs: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4"]
 const appendTimeAttribute = 8
-
-/** Node before 20.15 has no `crc32`, but the trailer of gzip has the same checksum. */
-const crc32: (bytes: Buffer) => number =
-  (zlib as Partial<typeof zlib>).crc32 ?? ((bytes) => zlib.gzipSync(bytes, { level: 0 }).subarray(-8).readUInt32LE())
 
 /** Both formats have their magic at the same place. */
 export const isMessageSet = (records: Buffer | null, produceVersion: number): boolean =>
@@ -65,25 +62,25 @@ export function* messagesOf(set: Buffer): Generator<OldMessage & { readonly code
   }
 }
 
-export const messageBytesOf = ({ key, value }: OldMessage, magic: number): number =>
-  26 + 8 * magic + (key?.length ?? 0) + (value?.length ?? 0)
+export const messageBytesOf = ({ keyEnd, keyStart, valueEnd, valueStart }: RecordCursor, magic: number): number =>
+  26 + 8 * magic + Math.max(keyEnd - keyStart, 0) + Math.max(valueEnd - valueStart, 0)
 
-export const writeMessage = (
-  writer: ByteWriter,
-  message: OldMessage & { readonly offset: number },
-  magic: number,
-  hasAppendTime: boolean
-): void => {
-  writer.int64(message.offset)
-  writer.uint32(messageBytesOf(message, magic) - 12)
+/** A range that ends before its start is null. */
+const writeRange = (writer: ByteWriter, bytes: Uint8Array, start: number, end: number): void => {
+  writer.uint32(Math.max(end - start, -1))
+  if (end > start) writer.bytes(bytes, start, end)
+}
+
+/** Writes the cursor's current record. */
+export const writeMessage = (writer: ByteWriter, record: RecordCursor, magic: number, hasAppendTime: boolean): void => {
+  writer.int64(record.offset)
+  writer.uint32(messageBytesOf(record, magic) - 12)
   const crcAt = writer.position
   writer.uint32(0)
   writer.uint8(magic)
   writer.uint8(magic > 0 && hasAppendTime ? appendTimeAttribute : 0)
-  if (magic > 0) writer.int64(message.timestampMs)
-  for (const bytes of [message.key, message.value]) {
-    writer.uint32(bytes?.length ?? -1)
-    if (bytes !== undefined) writer.bytes(bytes)
-  }
+  if (magic > 0) writer.int64(record.timestampMs)
+  writeRange(writer, record.bytes, record.keyStart, record.keyEnd)
+  writeRange(writer, record.bytes, record.valueStart, record.valueEnd)
   writer.setUint32(crcAt, crc32(writer.buffer.subarray(crcAt + 4, writer.position)))
 }

@@ -6,6 +6,8 @@ import { unsignedVarintSizeBytes, writeUnsignedVarint } from "@effectmq/bytes/Va
 
 /** From this size on batches are not copied into an answer. */
 const sharedBytesMin = 16 * 1024
+/** To copy a smaller batch costs less than to find out whether it follows the previous one in memory. */
+const joinedBytesMin = 512
 
 /** Bytes that stand in the message at a position of what is written, and are not copied there. */
 export interface SharedBytes {
@@ -34,6 +36,17 @@ const joinAdjacent = (pieces: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Arr
     joined.push(next === first + 1 ? pieces[first] : Buffer.from(buffer, byteOffset, end - byteOffset))
   }
   return joined
+}
+
+/** `Buffer.concat` takes several times as long for each small piece. */
+const copyTogether = (pieces: ReadonlyArray<Uint8Array>, length: number): Buffer => {
+  const whole = Buffer.allocUnsafeSlow(length)
+  let at = 0
+  for (const piece of pieces) {
+    whole.set(piece, at)
+    at += piece.length
+  }
+  return whole
 }
 
 export class WireWriter extends ByteWriter {
@@ -66,7 +79,8 @@ export class WireWriter extends ByteWriter {
     let length = 0
     for (const batch of batches) length += batch.length
     this.length32(length)
-    this.pieces(batches)
+    const hasManySmall = length >= sharedBytesMin && length < batches.length * joinedBytesMin
+    this.pieces(hasManySmall ? [copyTogether(batches, length)] : batches)
   }
 
   /** Large ones are not copied. Neither are small ones that lie one behind the other in memory, as the batches of one read do. */

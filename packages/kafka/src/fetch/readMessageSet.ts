@@ -4,7 +4,7 @@
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
-import { batchEndOffset, batchHasAppendTime, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
+import { batchCompression, batchEndOffset, batchHasAppendTime, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
@@ -17,22 +17,34 @@ import { charge } from "../requests/turns.js"
 import { messageBytesOf, oldErrorCodeOf, writeMessage } from "../codec/MessageSet.js"
 
 const timestampsSince = 2
+/** The clock is read once for so many bytes of records, because that costs as much as a tenth of a small record's conversion. */
+const pacedBytes = 4096
 
 /** The process holds one decompressed batch at a time, however many consumers there are. */
 const alone = inTurns(1)
 
+/** The memory budget counts only the set's own bytes, so it must not keep a much larger buffer alive. */
+const setOf = (writer: ByteWriter): Buffer => (writer.position < 0.75 * writer.buffer.length ? writer.copy() : writer.view())
+
 /** Only the first message may exceed `bytesMax`. */
 const convert = async (batches: ReadonlyArray<Uint8Array>, from: number, bytesMax: number, magic: number) => {
-  const [writer, pace] = [new ByteWriter({ sizeBytes: 1024 }), new Steps("kafka.read-message-set")]
-  let [messageCount, unpackedBytes] = [0, 0]
+  // A message is about a fifth larger than a small record that is not compressed.
+  const expectedBytes = Math.ceil(1.25 * batches.reduce((sum, { length }) => sum + length, 0))
+  const [writer, pace] = [new ByteWriter({ sizeBytes: Math.min(expectedBytes, bytesMax) }), new Steps("kafka.read-message-set")]
+  const record = new RecordCursor()
+  let [messageCount, unpackedBytes, unpacedBytes] = [0, 0, 0]
   for (const batch of batches) {
     if (batchIsControl(batch)) continue
-    const record = new RecordCursor(await decompressBatchAsync(batch))
+    record.reset(batchCompression(batch) === "none" ? batch : await decompressBatchAsync(batch))
     while (record.next()) {
-      if (pace.isDue()) await pace.pause()
+      unpacedBytes += record.end - record.start
+      if (unpacedBytes >= pacedBytes) {
+        unpacedBytes = 0
+        if (pace.isTimeOver()) await pace.pause()
+      }
       if (record.offset < from) continue
       if (messageCount > 0 && writer.position + messageBytesOf(record, magic) > bytesMax)
-        return { set: writer.copy(), messageCount, isCut: true }
+        return { set: setOf(writer), messageCount, isCut: true }
       writeMessage(writer, record, magic, batchHasAppendTime(batch))
       messageCount++
     }
@@ -40,7 +52,7 @@ const convert = async (batches: ReadonlyArray<Uint8Array>, from: number, bytesMa
     unpackedBytes += record.bytes.length
     if (messageCount > 0 && unpackedBytes > bytesMax) break
   }
-  return { set: writer.copy(), messageCount, isCut: unpackedBytes > bytesMax }
+  return { set: setOf(writer), messageCount, isCut: unpackedBytes > bytesMax }
 }
 
 export const readMessageSet = Effect.fnUntraced(function* (entry: FetchEntry, call: Call, bytesMax: number) {

@@ -2,6 +2,8 @@
  * The partitions that a client reads by its fetches, and which of them may have something for it. A fetch looks at those only, so that
  * ten thousand quiet partitions cost nothing.
  *
+ * A client without a session names all its partitions in each request. Its connection keeps the set too, so that they stay open and watched.
+ *
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
 import type { MemoryAccount } from "@effectmq/network/budgets/AccountPool"
@@ -28,6 +30,8 @@ export class FetchEntry implements PartitionWatcher {
   toldEnd = -1
   toldStart = -1
   toldStable = -1
+  /** The set's `round` when a request last named it. */
+  round = 0
   private stopFollowingLog: (() => void) | undefined = undefined
 
   constructor(
@@ -106,9 +110,11 @@ export class FetchSet {
   /** What the entries take, about. */
   sizeBytes = 0
   private heldBytes = 0
+  /** Counts the requests that have named the partitions anew. */
+  private round = 0
 
   constructor(
-    /** 0 where it lasts for one request. */
+    /** 0 if it is no session. */
     public id: number,
     private readonly memory: MemoryAccount
   ) {}
@@ -127,12 +133,22 @@ export class FetchSet {
     return this.entriesByKey.size
   }
 
-  /** In the order in which the client named them. */
+  /** In the order in which the client first named them. */
   entries(): IterableIterator<FetchEntry> {
     return this.entriesByKey.values()
   }
 
-  /** The entry of a partition, made where it is new; it will be looked at. */
+  /** Begins a request that names all its partitions. Each must be made ready again, and those that it leaves out must be removed. */
+  beginRound(): void {
+    this.round++
+    this.ready.clear()
+  }
+
+  isLeftOut(entry: FetchEntry): boolean {
+    return entry.round !== this.round
+  }
+
+  /** Returns the entry of a partition, which is created if it is new. */
   want(topic: string, topicId: string, index: number): FetchEntry {
     const key = keyOf(topic, topicId, index)
     let entry = this.entriesByKey.get(key)
@@ -141,7 +157,7 @@ export class FetchSet {
       this.entriesByKey.set(key, entry)
       this.sizeBytes += elementBytes + key.length + topic.length
     }
-    this.ready.add(entry)
+    entry.round = this.round
     return entry
   }
 
