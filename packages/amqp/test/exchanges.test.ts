@@ -1,11 +1,13 @@
 /** Exchanges beside a plain model, and what a virtual host promises of its objects. */
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
+import { work } from "@effectmq/queues/scheduling/Work"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { bool, emptyTable, type Field, type FieldTable, tableOf, text } from "../src/codec/FieldTable.js"
+import { bool, emptyTable, type Field, type FieldTable, long, sameField, tableOf, text } from "../src/codec/FieldTable.js"
 import type { Binding } from "../src/exchanges/Binding.js"
 import type { Policy } from "../src/topology/Definition.js"
 import { HashMatcher } from "../src/exchanges/HashMatcher.js"
+import { HeadersMatcher } from "../src/exchanges/HeadersMatcher.js"
 import type { Matcher } from "../src/exchanges/Matcher.js"
 import { ModulusMatcher } from "../src/exchanges/ModulusMatcher.js"
 import { policyFor } from "../src/topology/Policies.js"
@@ -21,11 +23,9 @@ const binding = (destination: string, routingKey: string): Binding => ({
   arguments: emptyTable
 })
 
-const matched = (matcher: Matcher, routingKey: string): ReadonlyArray<string> => {
+const matched = (matcher: Matcher, routingKey: string, headers = tableOf({ a: text("b") })): ReadonlyArray<string> => {
   const found: Array<string> = []
-  matcher.match({ routingKey, headers: () => tableOf({ a: text("b") }), property: () => undefined }, ({ destination }) =>
-    found.push(destination)
-  )
+  matcher.match({ routingKey, headers: () => headers, property: () => undefined }, ({ destination }) => found.push(destination))
   return found.sort()
 }
 
@@ -42,7 +42,55 @@ const finds = (pattern: ReadonlyArray<string>, words: ReadonlyArray<string>): bo
 }
 const words = (text: string) => (text === "" ? [] : text.split("."))
 
+const field = fc.constantFrom<Field>(
+  text("1"),
+  text("2"),
+  long(1),
+  { type: "b", value: 1 },
+  { type: "d", value: 1 },
+  { type: "d", value: Number.NaN },
+  { type: "l", value: 2n ** 60n },
+  bool(true),
+  { type: "V", value: undefined },
+  { type: "x", value: Buffer.from("1") },
+  { type: "A", value: [long(1)] }
+)
+const fields = fc.dictionary(fc.constantFrom("a", "b", "c", "x-a"), field)
+const headersBinding = (destination: string, given: Readonly<Record<string, Field>>): Binding => ({
+  ...binding(destination, ""),
+  arguments: tableOf(given)
+})
+
 describe("exchanges", () => {
+  it("of type headers find each binding whose conditions are met once, also after bindings went", () => {
+    const wanted = fc.record({ kind: fc.constantFrom("all", "any", "all-with-x", "any-with-x"), given: fields })
+    fc.assert(
+      fc.property(fc.array(wanted, { maxLength: 12 }), fc.nat(4), fields, (all, gone, headers) => {
+        const matcher = new HeadersMatcher()
+        const bindings = all.map(({ given, kind }, at) => headersBinding(String(at), { ...given, "x-match": text(kind) }))
+        for (const one of bindings) matcher.add(one)
+        for (const one of bindings.slice(0, gone)) matcher.remove(one)
+        const expected = all.flatMap(({ given, kind }, at) => {
+          const results = Object.entries(given)
+            .filter(([name]) => kind.endsWith("-with-x") || !name.startsWith("x-"))
+            .map(([name, value]) => name in headers && (value.type === "V" || sameField(headers[name], value)))
+          return at >= gone && (kind.startsWith("any") ? results.some(Boolean) : results.every(Boolean)) ? [String(at)] : []
+        })
+        expect(matched(matcher, "", tableOf(headers))).toEqual(expected.sort())
+      }),
+      { numRuns: 1000 }
+    )
+  })
+
+  it("of type headers compare a message with few of many bindings", () => {
+    const matcher = new HeadersMatcher()
+    const fieldsOf = (customer: number) => ({ kind: text("order"), customer: long(customer) })
+    for (let customer = 0; customer < 1000; customer++) matcher.add(headersBinding(String(customer), fieldsOf(customer)))
+    const unitsBefore = work.units
+    expect(matched(matcher, "", tableOf(fieldsOf(617)))).toEqual(["617"])
+    expect(work.units - unitsBefore).toBeLessThan(20)
+  })
+
   it("of type topic find what the words say, also after bindings went", async () => {
     await fc.assert(
       fc.property(fc.uniqueArray(pattern, { maxLength: 8 }), fc.nat(8), key, (patterns, gone, key) => {

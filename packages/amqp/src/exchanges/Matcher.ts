@@ -36,19 +36,28 @@ export interface Matcher {
   withArguments?(given: FieldTable): Matcher
 }
 
-/** Lists by key; an empty one goes. */
-export class BindingLists {
-  private readonly listsByKey = new LargeMap<string, Binding | Set<Binding>>()
+/** Lists of bindings by key. An empty list is removed. */
+export class BindingLists<Key = string> {
+  private readonly listsByKey = new LargeMap<Key, Binding | Set<Binding>>()
 
-  add(key: string, binding: Binding): void {
+  get isEmpty(): boolean {
+    return this.listsByKey.size === 0
+  }
+
+  countOf(key: Key): number {
+    const list = this.listsByKey.get(key)
+    return list instanceof Set ? list.size : Number(list !== undefined)
+  }
+
+  add(key: Key, binding: Binding): void {
     this.listsByKey.set(key, withBinding(this.listsByKey.get(key), binding))
   }
 
-  remove(key: string, binding: Binding): void {
+  remove(key: Key, binding: Binding): void {
     if (withoutBinding(this.listsByKey.get(key), binding) === undefined) this.listsByKey.delete(key)
   }
 
-  each(key: string, found: (binding: Binding) => void): void {
+  each(key: Key, found: (binding: Binding) => void): void {
     eachBinding(this.listsByKey.get(key), found)
   }
 }
