@@ -1,6 +1,9 @@
 import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
+import { BacklogGaps, type Gaps } from "../src/log/BacklogGaps.js"
+import { addStandIn } from "../src/space/StandIn.js"
 import { newShards, settled, TestSubscriber, World, type WorldOptions } from "./support/World.js"
 
 /** The most records that may be read for one message of a sparse backlog. */
@@ -54,6 +57,7 @@ const costOfReturn = async (world: World, device: TestSubscriber, expected: Arra
   const before = recordsRead(world)
   comeBack(device)
   await settled(world, () => {
+    world.time.advance(2)
     device.acknowledge()
     expect(device.feed?.isCurrent).toBe(true)
   })
@@ -61,12 +65,22 @@ const costOfReturn = async (world: World, device: TestSubscriber, expected: Arra
   return recordsRead(world) - before
 }
 
-/** Opens the committed log again, as a restart or another node does, with a device that has read nothing. */
-const reopen = (before: World): { world: World; device: TestSubscriber } => {
-  const world = World.make({ shards: { ...newShards(), log: before.shards.log.map((shard) => shard.afterCrash(0)) } })
-  const device = new TestSubscriber(world, "device", true)
+/** Opens the committed log again, as a restart or another node does. The caller rebuilds the subscribers and calls `restored`. */
+const afterCrash = ({ shards }: World, options: WorldOptions = {}): World =>
+  World.make({ ...options, shards: { ...newShards(), log: shards.log.map((shard) => shard.afterCrash(0)) } })
+
+/** An offline subscriber that has read the log up to the position. */
+const rebuilt = (world: World, clientId: string, { filter = clientId, position = 0 } = {}): TestSubscriber => {
+  const device = new TestSubscriber(world, clientId, true)
   device.online = false
-  device.subscribe("device", { since: [0] }).follow([0])
+  const { log } = world.shards
+  return device.subscribe(filter, { since: log.map(() => 0) }).follow(log.map(() => position))
+}
+
+/** Restarts with a device that has read nothing. */
+const reopen = (before: World): { world: World; device: TestSubscriber } => {
+  const world = afterCrash(before)
+  const device = rebuilt(world, "device")
   new TestSubscriber(world, "back-end", true).subscribe("readings/#")
   world.restored()
   return { world, device }
@@ -100,12 +114,115 @@ it("a return after a restart is as cheap, also with commands from after the rest
   expect(await costOfReturn(world, device, numbers(4))).toBeLessThan(4 * recordsPerMessageMax)
 })
 
-it("a device that returns during the count reads only the rest of the log, and misses nothing", async () => {
-  const before = start()
-  publishCommands(before, [sleeping(before)], numbers(8))
-  const { device, world } = reopen(before)
-  await countedUpTo(world, 6000)
-  expect(await costOfReturn(world, device, numbers(8))).toBeLessThan(4000)
+describe("before the count after a restart has ended", () => {
+  const clientIds = numbers(20)
+  const commands = numbers(3)
+  /** The most records that a device may read in search of its next command. That is a short read and a full one. */
+  const searchRecordsMax = 1500
+
+  /** Returns a restarted world whose log has commands for the devices, and many readings. */
+  const crashed = (): { world: World; logLength: number } => {
+    const before = start()
+    const devices = clientIds.map((clientId) => sleeping(before, clientId))
+    publishCommands(before, devices, commands, 10_000)
+    return { world: afterCrash(before), logLength: before.space.log.dispatched(0) }
+  }
+
+  /** The count makes no progress meanwhile, because no time passes. */
+  const returnInTurn = async (world: World, devices: Array<TestSubscriber>): Promise<void> => {
+    for (const device of devices) {
+      comeBack(device)
+      await settled(world, () => expect(device.received.length).toBeGreaterThan(0))
+    }
+  }
+
+  const caughtUp = (world: World, devices: Array<TestSubscriber>, expected: Array<string>): Promise<void> =>
+    settled(world, () => {
+      world.time.advance(2)
+      for (const device of devices) expect([device.received, device.feed?.isCurrent]).toEqual([expected, true])
+    })
+
+  const ownRecordsMax = clientIds.length * commands.length * (searchRecordsMax + recordsPerMessageMax)
+
+  it("devices that return one at a time share the count's pass, and get later commands in order", async () => {
+    const { logLength, world } = crashed()
+    const devices = clientIds.map((clientId) => rebuilt(world, clientId))
+    world.restored()
+    await returnInTurn(world, devices)
+    expect(recordsRead(world)).toBeLessThan(devices.length * searchRecordsMax)
+    publishCommands(world, devices, ["3"], 0)
+    await caughtUp(world, devices, numbers(4))
+    expect(recordsRead(world)).toBeLessThan(1.2 * logLength + ownRecordsMax)
+    expect(world.space.log.isCountAwaited).toBe(false)
+  })
+
+  it("devices search no more than the rebuild of the other sessions costs", async () => {
+    const { logLength, world } = crashed()
+    const release = addStandIn(world.space, logLength / 8 + 1000)
+    world.restored()
+    const devices = clientIds.map((clientId) => rebuilt(world, clientId))
+    // The first device need not wait for the rebuild.
+    await costOfReturn(world, devices[0], commands)
+    await returnInTurn(world, devices.slice(1))
+    expect(recordsRead(world)).toBeLessThan(2 * logLength + devices.length * searchRecordsMax)
+    release()
+    await caughtUp(world, devices, commands)
+  })
+
+  it("the count does not rest while a device waits for it", async () => {
+    const { world } = crashed()
+    const device = rebuilt(world, "0")
+    rebuilt(world, "back-end", { filter: "readings/#" })
+    world.restored()
+    await returnInTurn(world, [device])
+    await countedUpTo(world, 1)
+    await settled(world, () => {
+      world.time.advance(0)
+      expect(device.received).toEqual(commands)
+    })
+  })
+
+  it("a dense backlog does not wait for the count", async () => {
+    const { logLength, world } = crashed()
+    const backEnd = rebuilt(world, "back-end", { filter: "readings/#", position: logLength - 5000 })
+    world.restored()
+    comeBack(backEnd)
+    await settled(world, () => expect([backEnd.received.length, backEnd.feed?.isCurrent]).toEqual([5000, true]))
+    expect(world.space.log.counts[0].reached).toBe(0)
+  })
+
+  it("the count decodes few of the messages that a busy subscriber has already got", async () => {
+    const { logLength, world } = crashed()
+    const backEnd = rebuilt(world, "back-end", { filter: "readings/#", position: logLength - 500 })
+    const read = vi.spyOn(world.space.log, "read")
+    world.restored()
+    await countedUpTo(world, logLength)
+    expect(backEnd.feed?.waitingCount).toBe(500)
+    expect(read.mock.calls[1][1]).toBeGreaterThan(0.8 * logLength)
+  })
+
+  it("a device reads its own part of the log if the count cannot read an earlier part", async () => {
+    const { world } = crashed()
+    const [shard] = world.shards.log
+    const read = shard.read.bind(shard)
+    const damage = new StorageError({ reason: "io", message: "the first segment is damaged" })
+    Object.assign(shard, { read: (...call: Parameters<typeof read>) => (call[0] < 100 ? Effect.fail(damage) : read(...call)) })
+    const device = rebuilt(world, "0", { position: 100 })
+    world.restored()
+    await costOfReturn(world, device, ["1", "2"])
+  })
+
+  it("a device that leaves with a queue gets those commands when it returns after the count", async () => {
+    const { logLength, world } = crashed()
+    const device = rebuilt(world, "0")
+    world.restored()
+    device.room = 0
+    comeBack(device)
+    await settled(world, () => expect(device.feed?.queuedCount).toBe(1))
+    await countedUpTo(world, logLength)
+    leave(device).room = 10
+    await costOfReturn(world, device, commands)
+  })
 })
 
 it("a device that retention has overtaken learns of the loss, and still skips the readings", async () => {
@@ -154,35 +271,69 @@ it("the memory of gaps returns when a feed is cleared or closed, and when the sp
   expect(budget.of.backlogGaps.bytes).toBe(0)
 })
 
-it.each([1, 2, 3, 4, 5, 6])("devices that come and go at random get each command once and in order (seed %i)", async (seed) => {
-  let state = seed
-  const below = (limit: number): number => (state = (state * 48_271) % 0x7fffffff) % limit
-  const world = start({ shards: newShards(2), feedQueueMax: 4 })
-  const devices = numbers(5).map((clientId) => sleeping(world, clientId, 2))
-  const sentCounts = devices.map(() => 0)
-  for (let step = 0; step < 600; step++) {
-    const index = below(devices.length)
-    const device = devices[index]
-    const publish = () => void world.publish(device.clientId, String(sentCounts[index]++))
-    const actions = [
-      publish,
-      publish,
-      publish,
-      () => publishReadings(world, below(200)),
-      () => (device.online ? leave(device) : comeBack(device)),
-      () => device.acknowledge(),
-      () => world.time.endTurn(),
-      () => {
-        for (const shard of world.shards.log) shard.completeReads()
-      }
-    ]
-    for (const shard of world.shards.log) shard.slowReads = below(2) === 0
-    actions[below(actions.length)]()
+it("the gaps of 100,000 devices with five commands each fit on a node of 1 GiB", () => {
+  // Relief begins at 80 %, and the program itself takes less than 250 MiB.
+  const { backlogGaps } = new Budget({ workingBytes: (0.8 * 1024 - 250) * 1024 * 1024 }).of
+  const gaps = new BacklogGaps(backlogGaps)
+  let list: Gaps | undefined
+  for (let device = 0; device < 100_000; device++) {
+    list = undefined
+    for (let command = 0; command < 5; command++) list = gaps.add(list, 1000 * command + 1, 1000 * (command + 1))
   }
-  for (const shard of world.shards.log) {
-    shard.slowReads = false
-    shard.completeReads()
-  }
-  world.commit()
-  for (const [index, device] of devices.entries()) await costOfReturn(world, device, numbers(sentCounts[index]))
+  expect(list).toHaveLength(10)
+  expect(backlogGaps.bytes).toBeLessThan(backlogGaps.bytesMax / 2)
 })
+
+it.each(numbers(24).map(Number))(
+  "devices that come and go at random get each command once and in order (seed %i)",
+  async (seed) => {
+    let state = seed + 1
+    const below = (limit: number): number => (state = (state * 48_271) % 0x7fffffff) % limit
+    let world = start({ shards: newShards(2), feedQueueMax: 4 })
+    let devices = numbers(5).map((clientId) => sleeping(world, clientId, 2))
+    const sentCounts = devices.map(() => 0)
+    let release: (() => void) | undefined
+    // Most seeds begin with a restart, and half of those with a stand-in.
+    if (seed >= 6) {
+      for (let step = 0; step < 60; step++) {
+        const index = below(devices.length)
+        world.publish(devices[index].clientId, String(sentCounts[index]++))
+        publishReadings(world, below(3) === 0 ? below(1500) : 0)
+      }
+      world = afterCrash(world, { feedQueueMax: 4 })
+      if (seed % 2 === 0) release = addStandIn(world.space, below(2000))
+      devices = devices.map(({ clientId }) => Object.assign(rebuilt(world, clientId), { room: 2 }))
+      rebuilt(world, "back-end", { filter: "readings/#" })
+      world.restored()
+    }
+    const releaseStep = below(400)
+    for (let step = 0; step < 600; step++) {
+      if (step === releaseStep) release?.()
+      const index = below(devices.length)
+      const device = devices[index]
+      const publish = () => void world.publish(device.clientId, String(sentCounts[index]++))
+      const actions = [
+        publish,
+        publish,
+        publish,
+        () => publishReadings(world, below(200)),
+        () => (device.online ? leave(device) : comeBack(device)),
+        () => device.acknowledge(),
+        () => world.time.endTurn(),
+        () => world.time.advance(below(4)),
+        () => {
+          for (const shard of world.shards.log) shard.completeReads()
+        }
+      ]
+      for (const shard of world.shards.log) shard.slowReads = below(2) === 0
+      actions[below(actions.length)]()
+      if (step % 4 === 0) await new Promise((resolve) => setImmediate(resolve))
+    }
+    for (const shard of world.shards.log) {
+      shard.slowReads = false
+      shard.completeReads()
+    }
+    world.commit()
+    for (const [index, device] of devices.entries()) await costOfReturn(world, device, numbers(sentCounts[index]))
+  }
+)

@@ -121,7 +121,7 @@ it("counts each waiting message once, and then logs only the messages that have 
   const publisher = world.connect("publisher")
   registry.get("d0")
   publisher.publish("news", "new", { qos: 1, messageId: 1 })
-  await eventually(world, () => expect(space.log.counts[0]).toEqual({ reached: 2, until: 2, isInterrupted: false }), 500)
+  await eventually(world, () => expect(space.log.counts[0]).toMatchObject({ reached: 2, until: 2 }), 500)
   expect(["d0", "d1"].map((id) => registry.get(id)?.outbound.queuedCount)).toEqual([2, 2])
   publisher.publish("unwanted", "x", { qos: 1, messageId: 2 })
   expect([space.log.dispatched(0), space.routes.subscriptionCount]).toEqual([2, 2])

@@ -38,6 +38,12 @@ export class Arrivals {
     })
   }
 
+  /** For work that connected clients wait for. It rests for one step at most, and only while clients keep coming. */
+  restBriefly(task: () => void): void {
+    if (this.isFleet && this.time.nowMs() - this.lastAtMs < stepMs) this.rest(task, 1)
+    else task()
+  }
+
   private get isRecent(): boolean {
     return Math.abs(this.time.nowMs() - this.lastAtMs) < gapMsMax
   }

@@ -1,7 +1,7 @@
 /**
- * Counts, after a restart, what waits in the log for subscribers that are away: one pass over each source for all of them, a piece at a
- * time, beside other work. The feeds learn from it where their entries are. A subscriber that returns before it is done searches the rest
- * of the log itself.
+ * Counts, after a restart, what waits in the log for subscribers: one pass over each source for all of them, a piece at a
+ * time, beside other work. The feeds learn from it where their entries are. A subscriber that returns before it is done gets the rest
+ * of its backlog as the pass finds it (`CountProgress`), and the pass then does not rest.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../subscribers/Match.js"
@@ -19,20 +19,31 @@ const restMs = 2
 const shortLogOffsetsMax = 10_000
 const beginningMs = 250
 
-const isForAbsent = ({ subscriber }: Match): boolean => !subscriber.online
+/** Counting an entry for this many subscribers takes about as long as searching one offset. */
+const deliveriesPerOffset = 16
+
 const everyTopic = (): boolean => true
 
+/** Whether one of the subscribers has yet to read something before the offset. */
+const isAnyBefore = (matches: ReadonlyArray<Match>, source: number, offset: number): boolean => {
+  for (const { subscriber } of matches) if ((subscriber.logPosition?.(source) ?? 0) < offset) return true
+  return false
+}
+
+/**
+ * The offset at which the next read ends at the latest. The read ignores subscribers that are past it. A busy subscriber is usually a little
+ * behind the end of the log, and the messages that it has already got would otherwise all be decoded.
+ */
+const horizonOf = (from: number, until: number): number =>
+  until - from <= shortLogOffsetsMax ? until : until - Math.floor((until - from) / 8)
+
 export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): void => {
-  const isWaitedFor = (topic: string): boolean => {
-    const { crowd, logged } = routes.logReaders(topic)
-    return (crowd !== undefined && crowd.loggedCount > 0) || logged.some(isForAbsent)
-  }
   const countFor = (entry: LogEntry, match: Match): void => {
     log.isCounting = true
     deliverIfDue(entry, match)
     log.isCounting = false
   }
-  /** Counts the entries from the index `first` on, in their order. `done` gets the number of those that were for an absent subscriber. */
+  /** Counts the entries from the index `first` on, in their order. `done` gets the number of those that a subscriber may have missed. */
   const count = (
     entries: ReadonlyArray<LogEntry>,
     first: number,
@@ -46,35 +57,47 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       const { crowd, logged } = routes.logReaders(entry.message.topic)
       if (crowd !== undefined && crowd.loggedCount > 0) pass ??= new CrowdPass(crowd, countFor)
       if (pass?.add(entry, crowd) === false) break
-      if (pass === undefined && !logged.some(isForAbsent)) continue
+      if (pass === undefined && !isAnyBefore(logged, entry.source, entry.offset + 1)) continue
       counted++
+      const receiverCount = logged.length + (crowd?.loggedCount ?? 0)
+      if (receiverCount >= deliveriesPerOffset)
+        log.counts[entry.source].addSpareOffsets(Math.floor(receiverCount / deliveriesPerOffset))
       for (const match of logged) if (!isForPublisherItself(match, entry.message)) countFor(entry, match)
     }
     if (pass === undefined) done(counted)
     else pass.run(log.crowdSlices, () => time.after(restMs, () => count(entries, at, counted, done)))
   }
   /** Among a million subscriptions, finding a topic costs more than decoding its message. So a dense part of the log is read unfiltered. */
-  const countFrom = (source: number, from: number, until: number, isGapless = true, isDense = false): void => {
+  const countFrom = (source: number, from: number, until: number, isDense = false): void => {
     if (from >= until) return
+    const progress = log.counts[source]
+    const horizon = horizonOf(from, until)
+    const isWaitedFor = (topic: string): boolean => {
+      const { crowd, logged } = routes.logReaders(topic)
+      return (crowd !== undefined && crowd.loggedCount > 0) || isAnyBefore(logged, source, horizon)
+    }
     const countPiece: ReadCallback = (entries, nextOffset) => {
-      const wanted = entries.filter(
-        ({ message, offset }) => offset < until && message.destinations?.isCopy !== true && !isTransfer(message)
-      )
+      const wanted = entries.filter(({ message }) => message.destinations?.isCopy !== true && !isTransfer(message))
       count(wanted, 0, 0, (counted) => {
         // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
-        if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until, isInterrupted: nextOffset <= from }
+        if (nextOffset > from) progress.advance(nextOffset)
+        else progress.interrupt()
         const next = Math.max(from + 1, nextOffset)
-        const countNext = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
-        const goOn = next >= until ? countNext : () => inTurnWithRoom("messaging.backlog-count", countNext, time)
-        if (log.arrivals.isFleet) log.arrivals.rest(goOn)
+        if (next >= until) return
+        const countNext = () => countFrom(source, next, until, 2 * counted >= next - from)
+        const goOn = () => inTurnWithRoom("messaging.backlog-count", countNext, time)
+        if (progress.isAwaited) log.arrivals.restBriefly(goOn)
+        else if (log.arrivals.isFleet) log.arrivals.rest(goOn)
         else time.after(restMs, goOn)
       })
     }
-    log.read(source, from, pieceBytesMax, isDense ? everyTopic : isWaitedFor, countPiece, !isDense)
+    log.read(source, from, pieceBytesMax, isDense ? everyTopic : isWaitedFor, countPiece, !isDense, () => horizon)
   }
   for (let source = 0; source < log.sourceCount; source++) {
     const [from, until] = [log.start(source), log.dispatched(source)]
-    if (until - from <= shortLogOffsetsMax && !routes.hasCrowds) countFrom(source, from, until)
+    log.counts[source].begin(from, until)
+    const isShort = until - from <= shortLogOffsetsMax && !routes.hasCrowds
+    if (isShort || log.counts[source].isAwaited) countFrom(source, from, until)
     else time.after(beginningMs, () => countFrom(source, from, until))
   }
 }

@@ -5,7 +5,7 @@
  * Per source the feed is *live* (it has seen everything dispatched; entries come from memory) or *lagging*: it takes part in reading the
  * log again (`LogReplay`) from its position, while it has room. It lags when its queue was full, and when there came something for its
  * reader while that was away; it is live again when it has got the last of that. It skips the gaps between the entries that it has missed
- * (`BacklogGaps`), so catching up costs as much as its own backlog.
+ * (`BacklogGaps`), so catching up costs as much as its own backlog. After a restart, it learns them from the count (`CountProgress`).
  *
  * Invariants
  * - Entries of one source reach the reader in offset order, each once between `attach` and `detach`.
@@ -16,6 +16,7 @@
 import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { type Gaps, gapOffsetsMin, gapStartAt, offsetAfterGaps } from "./BacklogGaps.js"
+import type { CountFollower } from "./CountProgress.js"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
@@ -110,7 +111,7 @@ const live = -1
 /** Shared by all feeds whose queue is empty or that have no marks, which are nearly all of a million. Nothing is added to it. */
 const none: Array<never> = []
 
-export class LogFeed<M> implements ReplayRider {
+export class LogFeed<M> implements ReplayRider, CountFollower {
   isAboard = false
   private queue: Array<Queued<M> | undefined> = none
   private head = 0
@@ -125,8 +126,10 @@ export class LogFeed<M> implements ReplayRider {
   private attached = false
   private wasAttached = false
   private missed = 0
-  /** Until the first `attach`: the first offset that was counted for the reader and one past the last, at 2 * source and the index after it. */
-  private countedRanges: Array<number | undefined> | undefined = undefined
+  /** By source. The part of the log that is counted holds nothing for the reader from this offset on, or from the position if that is later. */
+  private countedEnds: Array<number | undefined> | undefined = undefined
+  /** The count of the backlog covers all that the reader wants. */
+  private followsCount = false
   /** False until the feed was live once: of what it missed before a restart not all may be counted. */
   private isCounted = false
   /** Oldest of them that the offline limit says to pass over. */
@@ -146,6 +149,10 @@ export class LogFeed<M> implements ReplayRider {
     this.positions = positions.slice()
     // Nobody knows what lies between.
     this.missedEnds = this.positions.map((_, source) => log.routed(source))
+    for (const [source, { hasBegun, until }] of log.counts.entries()) {
+      // A count that has already begun has not looked for this reader's entries.
+      if (hasBegun && (positions[source] as number) < until) this.raiseCountedEnd(source, until)
+    }
   }
 
   get crowdMember(): Subscriber | undefined {
@@ -184,24 +191,10 @@ export class LogFeed<M> implements ReplayRider {
 
   /**
    * `attach` for a subscriber whose own subscriptions the count of the backlog covers. After a restart, the feed passes over the parts of
-   * the log in which the count has found nothing for it. Each client of a fleet would otherwise read the whole log.
+   * the log in which the count has found nothing for it, and waits for the count instead of searching the rest.
    */
   attachCounted(): void {
-    for (let source = 0; !this.wasAttached && source < this.positions.length; source++) {
-      const count = this.log.counts[source]
-      if (count === undefined) continue
-      const position = this.positions[source] as number
-      const start = this.log.start(source)
-      const first = this.countedRanges?.[2 * source] ?? count.reached
-      const end = this.countedRanges?.[2 * source + 1]
-      // The reader learns of a loss by retention from a read at its position.
-      const isOvertaken = position < start
-      if (isOvertaken) this.addGap(source, start, first)
-      else this.positions[source] = Math.max(position, first)
-      const isWhollyCounted = count.reached === count.until && (this.missedEnds[source] as number) <= count.until
-      if (isWhollyCounted && !isOvertaken) this.missedEnds[source] = end ?? 0
-      else if (end !== undefined) this.addGap(source, end, count.reached)
-    }
+    this.followsCount = true
     this.attach()
   }
 
@@ -210,9 +203,8 @@ export class LogFeed<M> implements ReplayRider {
     if (this.attached) return
     this.attached = true
     this.wasAttached = true
-    this.countedRanges = undefined
     this.marks = none
-    for (let source = 0; source < this.positions.length; source++) this.skipGaps(source)
+    for (let source = 0; source < this.positions.length; source++) this.skipForeign(source)
     this.isTrimmed = this.positions.some((position, source) => this.isBehind(source) && position < this.log.start(source))
     // What retention has taken were the oldest: no more need go.
     this.skip = this.isTrimmed ? 0 : Math.max(0, this.missedCount - this.limits.offlineMax)
@@ -229,6 +221,9 @@ export class LogFeed<M> implements ReplayRider {
       const queuedEnd = this.queuedCount > 0 ? (this.positions[source] as number) : 0
       this.missedEnds[source] = Math.max(this.missedEnds[source] as number, queuedEnd)
       this.addGapsOfQueue(source)
+      this.log.counts[source].forget(this)
+      // The count ignores the entries before the position, and the queued ones among them are missed again.
+      if (position < Math.min(queuedEnd, this.log.counts[source].until)) this.raiseCountedEnd(source, queuedEnd)
       this.positions[source] = position
     }
     this.attached = false
@@ -275,7 +270,7 @@ export class LogFeed<M> implements ReplayRider {
   offer(entry: LogEntry, match: M): void {
     const { source, offset } = entry
     if (this.log.isCounting) {
-      if (!this.wasAttached && offset >= (this.positions[source] as number)) this.count(entry)
+      if (!this.isLive(source) && offset >= (this.positions[source] as number)) this.count(entry)
     } else if (this.log.isReplaying) {
       // A piece of another source may begin behind what this feed has not read there.
       const isForIt = this.isAboard && source === this.replaying
@@ -298,12 +293,16 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   private count({ offset, source }: LogEntry): void {
-    this.missedCount++
-    if (this.log.counts[source]?.isInterrupted === true) return
-    const ranges = (this.countedRanges ??= new Array(2 * this.positions.length))
-    this.addGap(source, ranges[2 * source + 1] ?? offset, offset)
-    ranges[2 * source] ??= offset
-    ranges[2 * source + 1] = offset + 1
+    // A feed that has been attached may have counted the entry itself.
+    if (!this.wasAttached) this.missedCount++
+    if (!this.log.counts[source].isRunning) return
+    if (this.hasReadCounted(source)) {
+      this.moveTo(source, offset)
+    } else {
+      this.addGap(source, Math.max(this.countedEnds?.[source] ?? 0, this.log.start(source)), offset)
+    }
+    this.raiseCountedEnd(source, offset + 1)
+    this.resume()
   }
 
   /** One more entry is missed while the reader is away: past the offline limit the oldest go. */
@@ -327,6 +326,7 @@ export class LogFeed<M> implements ReplayRider {
 
   private offerAgain(entry: LogEntry, match: M): void {
     const { source, offset } = entry
+    this.log.counts[source].noteEntry(this)
     if (this.skip > 0) {
       this.skip--
       this.missedCount--
@@ -374,6 +374,11 @@ export class LogFeed<M> implements ReplayRider {
       this.queue = this.queue.slice(this.head)
       this.head = 0
     }
+    this.resume()
+  }
+
+  /** Continues to read the log, if the feed is behind and has room. */
+  resume(): void {
     if (!this.attached || this.replaying !== nowhere) return
     // This runs for every acknowledgement, and the queue is nearly always empty.
     const hasRoom = this.queue === none || (this.queuedCount <= this.limits.queueMax / 2 && this.queuedBytes <= this.bytesMax / 2)
@@ -476,8 +481,38 @@ export class LogFeed<M> implements ReplayRider {
     this.removeGaps(source, position)
   }
 
+  private raiseCountedEnd(source: number, end: number): void {
+    const ends = (this.countedEnds ??= new Array(this.positions.length))
+    ends[source] = Math.max(ends[source] ?? 0, end)
+  }
+
+  /** Whether the feed is past all that was counted for it. It must first learn of a loss by retention, from a read at its position. */
+  private hasReadCounted(source: number): boolean {
+    return (this.positions[source] as number) >= Math.max(this.countedEnds?.[source] ?? 0, this.log.start(source))
+  }
+
+  /** Moves the position past the entries that are known to be for other readers. */
+  private skipForeign(source: number): void {
+    this.skipGaps(source)
+    if (this.followsCount && this.hasReadCounted(source)) this.moveTo(source, this.log.counts[source].reached)
+  }
+
+  /** The offset up to which the feed reads the log without waiting for the count. */
+  private searchEnd(source: number): number {
+    const position = this.positions[source] as number
+    const count = this.log.counts[source]
+    if (!this.followsCount || position >= count.until) return Number.POSITIVE_INFINITY
+    if (!this.hasReadCounted(source)) return Math.max(this.countedEnds?.[source] ?? 0, position + 1)
+    return position < count.reached ? position + 1 : position + count.offsetsLeftFor(this)
+  }
+
+  private wantsReplay(source: number): boolean {
+    return !this.isLive(source) && this.searchEnd(source) > (this.positions[source] as number)
+  }
+
   private goLiveIfCaughtUp(source: number): void {
     if (this.isBehind(source)) return
+    this.log.counts[source].forget(this)
     this.missedEnds[source] = live
     this.removeGaps(source)
     this.positions[source] = Math.max(this.positions[source] as number, this.log.dispatched(source))
@@ -487,13 +522,19 @@ export class LogFeed<M> implements ReplayRider {
     this.missedCount = 0
     this.isTrimmed = false
     this.isCounted = true
+    this.countedEnds = undefined
   }
 
   private startReplay(): void {
-    const source = this.firstLagging()
-    if (source === nowhere) return
-    this.replaying = source
-    this.log.replay(source).join(this)
+    for (let source = 0; source < this.positions.length; source++) {
+      if (this.isLive(source)) continue
+      this.skipForeign(source)
+      this.goLiveIfCaughtUp(source)
+      if (!this.wantsReplay(source)) continue
+      this.replaying = source
+      this.log.replay(source).join(this)
+      return
+    }
   }
 
   private stopReplay(): void {
@@ -507,7 +548,7 @@ export class LogFeed<M> implements ReplayRider {
 
   wantedEnd(source: number, horizon: number): number {
     const gaps = this.gapsBySource?.[source]
-    const end = this.missedEnds[source] as number
+    const end = Math.min(this.missedEnds[source] as number, this.searchEnd(source))
     return gaps === undefined ? end : Math.min(end, gapStartAt(gaps, horizon))
   }
 
@@ -518,9 +559,14 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   replayed(source: number, until: number): boolean {
+    this.skipForeign(source)
+    const count = this.log.counts[source]
+    const searchedCount = Math.min(until, count.until) - (this.positions[source] as number)
+    if (this.followsCount && searchedCount > 0 && this.hasReadCounted(source)) count.noteSearch(this, searchedCount)
     this.moveTo(source, until)
+    this.skipForeign(source)
     this.goLiveIfCaughtUp(source)
-    if (!this.isLive(source)) return true
+    if (this.wantsReplay(source)) return true
     this.replaying = nowhere
     this.pump()
     return this.replaying === source

@@ -33,8 +33,11 @@ export const reachesOnlyStandIns = ({ peers, routes }: TenantSpace, topic: strin
   )
 }
 
+/** Rebuilding a subscriber takes about as long as searching this many offsets of the log. */
+const offsetsPerSubscriber = 8
+
 /** Must be called before `TenantSpace.restored`. The result releases the stand-in, once all subscribers have subscribed again. */
-export const addStandIn = (space: TenantSpace): (() => void) => {
+export const addStandIn = (space: TenantSpace, subscriberCount = 0): (() => void) => {
   const { log, routes, time } = space
   const standIn: Subscriber = {
     clientId: standInClientId,
@@ -48,6 +51,8 @@ export const addStandIn = (space: TenantSpace): (() => void) => {
   const options = { group: undefined, noLocal: false, retainAsPublished: false, subscriptionId: undefined, since: undefined }
   space.subscribe(standIn, { ...options, filter: everything, qos: 2 })
   log.lacksReaders = true
+  // The count waits for the rebuild, so returning clients may search for their messages meanwhile.
+  for (const count of log.counts) count.addSpareOffsets(Math.floor((subscriberCount * offsetsPerSubscriber) / log.sourceCount))
   space.peers?.setExclusive(announcedFilter, true)
   // The other groups must have all the real routes before they lose this one.
   return () =>

@@ -90,6 +90,8 @@ export interface Subscriber {
   readonly capacity: number
   /** False where its feed takes no part in what is being read from the log again; the log is not searched for it then. */
   readonly readsAgain?: boolean
+  /** The position of its feed. After a restart, the log is not searched for its earlier messages. */
+  logPosition?(source: number): number
   /**
    * From `RouteTable.nextCrowdKey`. With it, the subscriber may get a message some turns after `publish`, in steps with very many others.
    * It must then be the reader of its own feed, and neither this member nor `durable` may change.

@@ -200,6 +200,10 @@ export class TestSubscriber implements Subscriber {
     else this.feed?.offer(entry, match)
   }
 
+  logPosition(source: number): number {
+    return this.feed?.position(source) ?? Number.POSITIVE_INFINITY
+  }
+
   accept(entry: LogEntry, match: Match): void {
     this.received.push(entry.message.payload.toString())
     this.held.push({ ...entry, match })

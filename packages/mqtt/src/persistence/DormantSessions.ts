@@ -23,7 +23,7 @@ export class DormantSessions implements Dormant<Session> {
     private readonly index: SessionIndex,
     private readonly rebuild: (clientId: string, loaded: LoadedSession) => Session
   ) {
-    this.releaseStandIn = addStandIn(context.space)
+    this.releaseStandIn = addStandIn(context.space, index.size)
   }
 
   get size(): number {
@@ -75,7 +75,10 @@ export class DormantSessions implements Dormant<Session> {
     }
     // Node accepts one connection in a turn, so a fleet that connects needs many short turns.
     const resume = () => steps.resume(wakeSome)
-    const pause = () => (log.arrivals.isFleet ? log.arrivals.rest(resume) : resume())
+    const pause = () => {
+      if (log.arrivals.isFleet && !log.isCountAwaited) log.arrivals.rest(resume)
+      else log.arrivals.restBriefly(resume)
+    }
     time.after(beginningMs, resume)
   }
 

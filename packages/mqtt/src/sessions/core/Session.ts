@@ -154,6 +154,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     return this.outbound.feed?.isAboard === true
   }
 
+  logPosition(source: number): number {
+    return this.outbound.feed?.position(source) ?? Number.POSITIVE_INFINITY
+  }
+
   lost(count: number, reason: "retention" | "offline-max"): void {
     this.drop(reason === "retention" ? "droppedLost" : "droppedOffline", count)
   }
