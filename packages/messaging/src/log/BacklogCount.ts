@@ -1,7 +1,7 @@
 /**
- * Counts, after a restart, what waits in the log for subscribers: one pass over each source for all of them, a piece at a
- * time, beside other work. The feeds learn from it where their entries are. A subscriber that returns before it is done gets the rest
- * of its backlog as the pass finds it (`CountProgress`), and the pass then does not rest.
+ * Counts, after a restart, what waits in the log for subscribers: one pass over each source for all of them, a piece at a time, beside other
+ * work. The feeds learn from it where their entries are. A subscriber that returns before it is done gets the rest of its backlog as the pass
+ * finds it (`CountProgress`), and the pass then does not rest.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../subscribers/Match.js"
@@ -22,6 +22,10 @@ const beginningMs = 250
 /** Counting an entry for this many subscribers takes about as long as searching one offset. */
 const deliveriesPerOffset = 16
 
+/** A stretch remembers this many short topics that no subscriber waits for, because matching them again would be half of its cost. */
+const ignoredTopicsMax = 32_768
+const ignoredTopicLengthMax = 128
+
 const everyTopic = (): boolean => true
 
 /** Whether one of the subscribers has yet to read something before the offset. */
@@ -30,12 +34,28 @@ const isAnyBefore = (matches: ReadonlyArray<Match>, source: number, offset: numb
   return false
 }
 
+/** A part of the log, and the topics that are looked for in it. */
+interface Stretch {
+  readonly end: number
+  readonly isWaitedFor: (topic: string) => boolean
+}
+
 /**
- * The offset at which the next read ends at the latest. The read ignores subscribers that are past it. A busy subscriber is usually a little
+ * The next stretch ignores the subscribers that are past its end, and it ends before the log does. A busy subscriber is usually a little
  * behind the end of the log, and the messages that it has already got would otherwise all be decoded.
  */
-const horizonOf = (from: number, until: number): number =>
-  until - from <= shortLogOffsetsMax ? until : until - Math.floor((until - from) / 8)
+const stretchFrom = (routes: RouteTable, source: number, from: number, until: number): Stretch => {
+  const end = until - from <= shortLogOffsetsMax ? until : until - Math.floor((until - from) / 8)
+  const ignoredTopics = new Set<string>()
+  const isWaitedFor = (topic: string): boolean => {
+    if (ignoredTopics.has(topic)) return false
+    const { crowd, logged } = routes.logReaders(topic)
+    if ((crowd !== undefined && crowd.loggedCount > 0) || isAnyBefore(logged, source, end)) return true
+    if (ignoredTopics.size < ignoredTopicsMax && topic.length <= ignoredTopicLengthMax) ignoredTopics.add(topic)
+    return false
+  }
+  return { end, isWaitedFor }
+}
 
 export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): void => {
   const countFor = (entry: LogEntry, match: Match): void => {
@@ -68,14 +88,10 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
     else pass.run(log.crowdSlices, () => time.after(restMs, () => count(entries, at, counted, done)))
   }
   /** Among a million subscriptions, finding a topic costs more than decoding its message. So a dense part of the log is read unfiltered. */
-  const countFrom = (source: number, from: number, until: number, isDense = false): void => {
+  const countFrom = (source: number, from: number, until: number, isDense = false, previous?: Stretch): void => {
     if (from >= until) return
     const progress = log.counts[source]
-    const horizon = horizonOf(from, until)
-    const isWaitedFor = (topic: string): boolean => {
-      const { crowd, logged } = routes.logReaders(topic)
-      return (crowd !== undefined && crowd.loggedCount > 0) || isAnyBefore(logged, source, horizon)
-    }
+    const stretch = previous !== undefined && from < previous.end ? previous : stretchFrom(routes, source, from, until)
     const countPiece: ReadCallback = (entries, nextOffset) => {
       const wanted = entries.filter(({ message }) => message.destinations?.isCopy !== true && !isTransfer(message))
       count(wanted, 0, 0, (counted) => {
@@ -84,14 +100,14 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
         else progress.interrupt()
         const next = Math.max(from + 1, nextOffset)
         if (next >= until) return
-        const countNext = () => countFrom(source, next, until, 2 * counted >= next - from)
+        const countNext = () => countFrom(source, next, until, 2 * counted >= next - from, stretch)
         const goOn = () => inTurnWithRoom("messaging.backlog-count", countNext, time)
         if (progress.isAwaited) log.arrivals.restBriefly(goOn)
         else if (log.arrivals.isFleet) log.arrivals.rest(goOn)
         else time.after(restMs, goOn)
       })
     }
-    log.read(source, from, pieceBytesMax, isDense ? everyTopic : isWaitedFor, countPiece, !isDense, () => horizon)
+    log.read(source, from, pieceBytesMax, isDense ? everyTopic : stretch.isWaitedFor, countPiece, !isDense, () => stretch.end)
   }
   for (let source = 0; source < log.sourceCount; source++) {
     const [from, until] = [log.start(source), log.dispatched(source)]
