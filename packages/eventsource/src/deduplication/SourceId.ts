@@ -2,7 +2,7 @@
  * The identity of a message that the broker passes on by itself. Every attempt to pass the message on carries the same id, so that its
  * destination recognises a repeat. See `SourceTable`.
  */
-import { createHash, hash } from "node:crypto"
+import { hash } from "node:crypto"
 
 /** 16 bytes, one in each character. */
 export type SourceId = string
@@ -12,12 +12,24 @@ export const sourceIdBytes = 16
 /** One element for each record of a batch. A record without an id is never a repeat. */
 export type BatchSourceIds = ReadonlyArray<SourceId | undefined>
 
+/** An id is assembled here. A slice of the digest would keep the whole digest alive. */
+const scratch = new Uint8Array(sourceIdBytes)
+const scratchWords = new DataView(scratch.buffer)
+
+/** A digest in a new buffer would cost more than the hash itself, so it is asked for as text. */
+const hashIntoScratch = (text: string): void => {
+  const digest = hash("sha256", text, "latin1")
+  for (let at = 0; at < sourceIdBytes; at++) scratch[at] = digest.charCodeAt(at)
+}
+
 /**
  * The parts must be equal for all attempts, also after a crash, and must differ for any two messages, also after a restore. Clients choose
  * some of them, so the hash is cryptographic: one client cannot make the message of another look like a repeat.
  */
-export const sourceIdOf = (...parts: ReadonlyArray<string | number>): SourceId =>
-  sourceIdAt(hash("sha256", JSON.stringify(parts), "buffer"), 0)
+export const sourceIdOf = (...parts: ReadonlyArray<string | number>): SourceId => {
+  hashIntoScratch(JSON.stringify(parts))
+  return sourceIdAt(scratch, 0)
+}
 
 /** This is several times as fast as `toString`, which calls native code. */
 // biome-ignore format: The arguments are a table.
@@ -34,14 +46,13 @@ const [sequenceStart, positionStart] = [8, 12]
  * 8 bytes of a hash of all parts, 4 of a hash of the sequence's name, and the low 4 bytes of the position.
  */
 export const sequenceOfIds = (...name: ReadonlyArray<string>) => {
-  const sequence = sourceIdOf(...name).slice(sequenceStart, positionStart)
+  const { sequence } = placeInSequenceOf(sourceIdOf(...name))
+  const nameJson = JSON.stringify(name)
   return (position: number, ...parts: ReadonlyArray<string>): SourceId => {
-    const bytes = createHash("sha256")
-      .update(JSON.stringify([name, position, parts]))
-      .digest()
-    bytes.write(sequence, sequenceStart, "latin1")
-    bytes.writeInt32BE(position | 0, positionStart)
-    return bytes.toString("latin1", 0, sourceIdBytes)
+    hashIntoScratch(`[${nameJson},${position},${JSON.stringify(parts)}]`)
+    scratchWords.setInt32(sequenceStart, sequence)
+    scratchWords.setInt32(positionStart, position)
+    return sourceIdAt(scratch, 0)
   }
 }
 

@@ -8,7 +8,8 @@
  * In its place stays the count of such returns, `~3`, which rules put before their marks: `~3,mark;signature`. It needs no signature,
  * because no rule skips a message for it. At its limit the publish is refused.
  */
-import { createHash, createHmac, timingSafeEqual } from "node:crypto"
+import { createHash, timingSafeEqual } from "node:crypto"
+import { keyedHmac } from "./keyedHmac.js"
 
 export const chainHeader = "effectmq-rules"
 
@@ -44,11 +45,17 @@ export const newChain = (header = ""): Chain => {
   return returns === 0 ? [] : [returned + returns]
 }
 
-/** The value of the header. `run`: of the chain's last rule. */
-export const signChain = (chain: Chain, run: string, payload: Uint8Array = empty): string => {
+/** Returns the value of the header for a payload. */
+export type ChainSigner = (payload: Uint8Array | undefined) => string
+
+/** For many payloads with the same chain. `run` is that of the chain's last rule. */
+export const chainSigner = (chain: Chain, run: string): ChainSigner => {
   const marks = `${chain.join(",")};`
-  return marks + createHmac("sha256", run).update(marks).update(payload).digest("base64url").slice(0, 22)
+  const codeOf = keyedHmac(run, marks)
+  return (payload = empty) => marks + codeOf(payload).slice(0, 22)
 }
+
+export const signChain = (chain: Chain, run: string, payload?: Uint8Array): string => chainSigner(chain, run)(payload)
 
 const marksOf = (header: string): Chain => header.split(";", 1)[0].split(",")
 

@@ -7,7 +7,7 @@ import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import { stableJson } from "@effectmq/schemas/json/StableJson"
 import { Action, type Outgoing, sizeOf } from "./Action.js"
-import { type Chain, isOutputMark, markOf, signChain } from "./Chain.js"
+import { type Chain, type ChainSigner, chainSigner, isOutputMark, markOf } from "./Chain.js"
 import type { Frame } from "./Frame.js"
 import { Query } from "./Query.js"
 import { isTombstone } from "./tombstones.js"
@@ -25,6 +25,8 @@ export class CompiledRule {
   private readonly actions: ReadonlyArray<Action>
   /** For each action, a hash of its definition and of the query. */
   private readonly actionKeys: ReadonlyArray<string>
+  /** The chain of the latest message. Most messages of a rule come with the same one. */
+  private latest: { readonly before: Chain; readonly sign: ChainSigner } | undefined
 
   /** @throws RuleError */
   constructor(private readonly rule: Pick<Rule, "sql" | "actions" | "user" | "run">) {
@@ -58,11 +60,7 @@ export class CompiledRule {
 
   /** `before`: the verified chain that the message came with. @throws RuleError */
   render(frame: Frame, outputs: ReadonlyArray<Fields>, before: Chain): ReadonlyArray<Outgoing> {
-    if (before.includes(this.mark)) fail("loop detected: the message comes from this rule")
-    if (before.filter(isOutputMark).length >= chainMax) {
-      fail(`loop detected: the message has passed through ${chainMax} rules`)
-    }
-    const sign = (payload: Buffer | undefined) => signChain([...before, this.mark], this.rule.run, payload)
+    const sign = this.signerAfter(before)
     const outgoing: Array<Outgoing> = []
     for (const output of outputs) {
       frame.output = output
@@ -74,5 +72,17 @@ export class CompiledRule {
       }
     }
     return outgoing
+  }
+
+  /** @throws RuleError */
+  private signerAfter(before: Chain): ChainSigner {
+    const { latest } = this
+    if (latest?.before.length === before.length && latest.before.every((mark, at) => mark === before[at])) return latest.sign
+    if (before.includes(this.mark)) fail("loop detected: the message comes from this rule")
+    if (before.filter(isOutputMark).length >= chainMax) {
+      fail(`loop detected: the message has passed through ${chainMax} rules`)
+    }
+    this.latest = { before, sign: chainSigner([...before, this.mark], this.rule.run) }
+    return this.latest.sign
   }
 }
