@@ -1,5 +1,5 @@
 import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
-import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { Content, PublishDone, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -18,6 +18,11 @@ const hostWith = (bytesMax: number) => ({
   currentSettings: () => ({ "limits.rules.outputBytesMax": bytesMax, "limits.rules.eventBytesMax": bytesMax })
 })
 
+/** A `Job.submit` whose publish succeeds once `store` has. */
+const submitTo =
+  (store: (content: Content) => unknown) => (_to: unknown, content: Content, _sender: unknown, done: PublishDone) =>
+    void Promise.resolve(store(content)).then(() => done(undefined))
+
 /** The source ids of the outputs for one record. The rule has an action for each of `topics`. */
 const sourceIdsOf = async (
   run: string,
@@ -28,14 +33,14 @@ const sourceIdsOf = async (
   fields = "*"
 ) => {
   const sourceIds: Array<string | undefined> = []
-  const publish = async (_: unknown, { sourceId }: Content) => void sourceIds.push(sourceId)
+  const submit = submitTo(({ sourceId }) => sourceIds.push(sourceId))
   const job = {
     host: hostWith(1024 * 1024),
     settings: { run },
     tally: new Tally(),
     environment: {},
     chainOf: () => [],
-    publish
+    submit
   } as unknown as Job
   const actions = topics.map((topic) => ({ to: "topic", topic }) as const)
   const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
@@ -76,6 +81,25 @@ it("outputs beyond limits.rules.outputBytesMax are refused", async () => {
   await act()
 })
 
+it("a message with several refused outputs becomes one dead letter, with the reason of the first output", async () => {
+  const answers: Array<PublishDone> = []
+  const submit = (_to: unknown, _content: Content, _sender: unknown, done: PublishDone) => void answers.push(done)
+  const reject = vi.fn(async () => {})
+  const job = { host: hostWith(1e6), settings: { run: "a" }, tally: new Tally(), submit, reject } as unknown as Job
+  const actions = ["x", "y", "z"].map((topic) => ({ to: "topic", topic }) as const)
+  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT * FROM "in"', actions, run: "a" }))
+  const letter = { key: undefined, value: undefined, headers: [] }
+  const origin = { letter, source: "in", chain: [], isAccepted: true, isAbandoned: () => false }
+  const acted = rule.act(rule.frameOf(new StoredInput(undefined, [], {})), [{}], origin)
+  answers[2]({ code: "denied", reason: "no right" })
+  answers[1]({ code: "invalid", reason: "too large" })
+  expect(reject).not.toHaveBeenCalled()
+  answers[0](undefined)
+  await acted
+  expect(reject.mock.calls).toEqual([expect.arrayContaining(["topic y: too large"])])
+  expect(job.tally.sent).toBe(1)
+})
+
 it("events beyond limits.rules.eventBytesMax are skipped, and the rule's errors name the setting", async () => {
   const job = { host: hostWith(1), tally: new Tally(), note: vi.fn(), refusalToRead: () => undefined }
   const compiled = { query: { sources: [{ is: "outcome", event: "acked" }] } }
@@ -104,7 +128,7 @@ it.each([1, 3])("the backlogs of %i queues wait for room, and no message is publ
     environment: {},
     chainOf: () => [],
     refusalOfQueue: () => undefined,
-    publish: async (_: unknown, { payload }: Content) => void published.push(String(payload))
+    submit: submitTo(({ payload }) => published.push(String(payload)))
   } as unknown as Job
   const actions = [{ to: "topic", topic: "out" }] as const
   const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
@@ -134,8 +158,7 @@ const slowRule = (bytesMax: number) => {
     environment: {},
     chainOf: () => [],
     refusalOfQueue: () => undefined,
-    publish: (_: unknown, { payload }: Content) =>
-      new Promise<void>((finish) => published.push({ payload: String(payload), finish }))
+    submit: submitTo(({ payload }) => new Promise<void>((finish) => published.push({ payload: String(payload), finish })))
   } as unknown as Job
   const actions = [{ to: "topic", topic: "out" }] as const
   const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
@@ -206,8 +229,8 @@ it("a record that takes the offset of a lost one is no repeat, even if only its 
 
 it("messages leave jq in their order, whatever the number of their calls and the size of their results", async () => {
   const payloads: Array<string> = []
-  const publish = async (_: unknown, { payload }: Content) => void payloads.push(String(payload))
-  const job = { host: hostWith(1e8), tenant: "default", tally: new Tally(), environment: {}, publish } as unknown as Job
+  const submit = submitTo(({ payload }) => payloads.push(String(payload)))
+  const job = { host: hostWith(1e8), tenant: "default", tally: new Tally(), environment: {}, submit } as unknown as Job
   const sql = `FOREACH payload DO strlen(first(jq('"x" * .', item))) AS n FROM "in"`
   const actions = [{ to: "mqtt", topic: "out", payload: "${n}" }] as const
   const rule = new RunningRule(job, new CompiledRule({ sql, actions, run: "r" }))

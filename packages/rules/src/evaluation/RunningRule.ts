@@ -7,7 +7,7 @@
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
-import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
@@ -50,6 +50,9 @@ const afterJq = Symbol("afterJq")
 
 /** The outputs, or why the message cannot be handled. */
 export type Evaluated = ReadonlyArray<Fields> | string | typeof afterJq
+
+/** Reports the outcome of one output. A text says why its destination will never take it. */
+type Sent = (index: number, objection: Outage | string | undefined) => void
 
 const publisherWaitMsMax = 5000
 const outputSetting = "limits.rules.outputBytesMax"
@@ -103,17 +106,15 @@ export class RunningRule {
   }
 
   /** Rejects with an `Outage` where the message has to be given again. */
-  async act(frame: Frame, evaluated: Evaluated, origin: Origin): Promise<void> {
+  act(frame: Frame, evaluated: Evaluated, origin: Origin): Promise<void> {
     if (evaluated === afterJq) return this.actAfterJq(frame, origin)
     const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.chain)
-    const outgoing = typeof rendered === "string" ? [] : rendered
-    const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, inputBytesOf(origin))
-    await this.withRoom(bytes, origin, "too many outputs wait for their destinations", async () => {
-      const refusals =
-        typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
-      const refusal = refusals.find((one) => one !== undefined)
-      if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
-    })
+    const cause = "too many outputs wait for their destinations"
+    let bytes = inputBytesOf(origin)
+    if (typeof rendered === "string")
+      return this.withRoom(bytes, origin, cause, () => this.reject(origin, rendered, notEvaluated))
+    for (const outgoing of rendered) bytes += sizeOf(outgoing) + outputOverheadBytes
+    return this.withRoom(bytes, origin, cause, () => this.sendAll(rendered, origin))
   }
 
   /** Keeps a message that the rule's user may not read. That user may be able to read a dead-letter topic that the rule names, so the own one is used. */
@@ -269,33 +270,49 @@ export class RunningRule {
     }
   }
 
-  /** Answers why the destination will never take it. */
-  private async send(outgoing: Outgoing, index: number, origin: Origin): Promise<string | undefined> {
+  /** Sends the outputs together. If destinations refuse some of them, the message becomes a dead letter with the reason of the first. */
+  private sendAll(outputs: ReadonlyArray<Outgoing>, origin: Origin): Promise<void> {
+    return new Promise((resolve, fail) => {
+      let openCount = outputs.length
+      let refused: { readonly index: number; readonly reason: string } | undefined
+      const sent: Sent = (index, objection) => {
+        if (objection instanceof Outage) return fail(objection)
+        if (objection !== undefined && (refused === undefined || index < refused.index)) refused = { index, reason: objection }
+        if (--openCount === 0) resolve(refused && this.reject(origin, refused.reason, notAccepted))
+      }
+      if (outputs.length === 0) resolve()
+      for (let index = 0; index < outputs.length; index++) this.send(outputs[index], index, origin, sent)
+    })
+  }
+
+  /** `failures` and `waitedMs` are those of the earlier attempts. */
+  private send(outgoing: Outgoing, index: number, origin: Origin, sent: Sent, failures = 0, waitedMs = 0): void {
     const { job } = this
     const { destination: given, isFixed, isForConnector } = outgoing
     // `amq.topic` is the way to MQTT's subscribers, for whom it is normal to be absent.
     const isMandatory = origin.isOnlyCopy === true && given.to === "exchange" && given.exchange !== sharedExchange
     const destination = isMandatory ? { ...given, isMandatory } : given
     const sourceId = origin.outputIds?.(this.compiled.outputKeyOf(index))
-    const content = sourceId === undefined ? outgoing.content : { ...outgoing.content, sourceId }
+    const content = sourceId === undefined ? outgoing.content : { sourceId, ...outgoing.content }
     const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
-    const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
-    for (let [failures, waitedMs] = [0, 0]; ; failures++) {
-      const failure = await job.publish(destination, content, sender)
+    job.submit(destination, content, sender, (failure) => {
       if (failures > 0) job.tally.problems.delete(outgoing)
-      if (failure === undefined) return void job.tally.sent++
+      if (failure === undefined) {
+        job.tally.sent++
+        return sent(index, undefined)
+      }
       const reason = `${destinationInWords(destination)}: ${failure.reason}`
-      if (!mayPass(failure)) return reason
+      const mayPass = failure.code === "unavailable" || (failure.code === "missing" && isFixed && origin.isAccepted)
+      if (!mayPass) return sent(index, reason)
       const isTooLate = !origin.isAccepted && waitedMs >= publisherWaitMsMax
       // A name or a routing key that a template has filled in can quote the message.
       const mayQuote = !isFixed || (destination.to === "exchange" && destination.exchange !== "")
       const outage = mayQuote ? new Outage(`the destination of an output is ${failure.code}`, 0, reason) : new Outage(reason)
-      if (isTooLate || job.isStopped || origin.isAbandoned()) throw outage
+      if (isTooLate || job.isStopped || origin.isAbandoned()) return sent(index, outage)
       job.noteProblem(outgoing, outage, performance.now() - waitedMs)
       // Outputs that failed together are sent again in their order, so there is no jitter.
       const ms = backoffMs({ firstMs: 100, maxMs: 2000 }, failures)
-      waitedMs += ms
-      await new Promise((resolve) => setTimeout(resolve, ms).unref())
-    }
+      setTimeout(() => this.send(outgoing, index, origin, sent, failures + 1, waitedMs + ms), ms).unref()
+    })
   }
 }

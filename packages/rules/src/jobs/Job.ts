@@ -6,6 +6,7 @@ import type {
   BrokerPublisherService,
   Content,
   Destination,
+  PublishDone,
   PublishFailure,
   Sender
 } from "@effectmq/messaging/publisher/BrokerPublisher"
@@ -209,9 +210,14 @@ export class Job {
   }
 
   publish(destination: Destination, content: Content, sender = this.sender): Promise<PublishFailure | undefined> {
+    return new Promise((resolve) => this.submit(destination, content, sender, resolve))
+  }
+
+  /** `publish` without a promise. If the job's user has lost its login, `done` is called at once. */
+  submit(destination: Destination, content: Content, sender: Sender, done: PublishDone): void {
     const reason = sender.user === undefined ? undefined : this.actor?.refusal(agreedNowMs())
-    if (reason !== undefined) return Promise.resolve({ code: "unavailable", reason })
-    return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
+    if (reason === undefined) this.host.publisher.publish(sender, destination, content, done)
+    else done({ code: "unavailable", reason })
   }
 
   get ownDeadLetters(): DeadLetterTopic {
