@@ -14,7 +14,7 @@ const lostConnectionCodes: ReadonlyArray<unknown> = ["UND_ERR_SOCKET", "ECONNRES
 
 const targetOf = (url: HttpRequest["url"]): { origin: string; path: string; authorization?: string } => {
   if (typeof url !== "string" && "path" in url) return url
-  const { origin, password, pathname, search, username } = new URL(url)
+  const { origin, password, pathname, search, username } = typeof url === "string" ? new URL(url) : url
   const target = { origin, path: pathname + search }
   if (username === "" && password === "") return target
   return { ...target, authorization: `Basic ${Buffer.from(decodeURIComponent(`${username}:${password}`)).toString("base64")}` }
@@ -86,14 +86,17 @@ export const exchange = (dispatcher: Dispatcher, request: HttpRequest): Promise<
         stream = new Readable({
           read: () => started.resume(),
           destroy: (error, done) => {
-            fail(error ?? new Error("the answer was not read to its end"))
+            // A stream is also destroyed after its end, and the stack of an error is expensive.
+            if (!isOver) fail(error ?? new Error("the answer was not read to its end"))
             done(error)
           }
         })
         // The stream can fail before its reader listens. The reader then finds the error in the stream.
         stream.on("error", () => {})
-        const entries = Object.entries(headers).map(([name, value = ""]) => [name, [value].flat().join(", ")] as const)
-        resolve({ status, headers: new Map(entries), stream })
+        const joined = new Map<string, string>()
+        for (const [name, value = ""] of Object.entries(headers))
+          joined.set(name, Array.isArray(value) ? value.join(", ") : value)
+        resolve({ status, headers: joined, stream })
       },
       onResponseData: (started, chunk) => {
         if (stream?.push(chunk) === false) started.pause()

@@ -34,6 +34,8 @@ import { tombstoneHandling } from "./tombstoneHandling.js"
 /** For all partitions of a shard group. Each request needs a connection. */
 const requestsMax = 64
 const answerBytesMax = 64 * 1024
+/** Records that are sent singly share a read. They are few, because a partition keeps its turn at the memory until all of them are sent. */
+const singleRead = { recordsMax: 16, bytesMax: 16 * 1024 }
 
 const inUrl = (value: string): string =>
   /^\.{0,2}$/.test(value) ? fail(`"${value}" is not allowed in a URL`) : encodeURIComponent(value)
@@ -82,10 +84,19 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     return records.filter(({ value }) => value !== undefined)
   }
 
-  const requestOf = (frame: Frame, body: Buffer | undefined, contentType: string, idempotencyKey: string): Request => {
-    const url = new URL(urlTemplate.text(frame, inUrl))
-    const headers: Record<string, string> = { "content-type": contentType, "idempotency-key": idempotencyKey }
+  let latestUrl: { readonly text: string; readonly url: URL } | undefined
+  const urlOf = (frame: Frame): URL => {
+    const text = urlTemplate.text(frame, inUrl)
+    if (latestUrl?.text === text) return latestUrl.url
+    const url = new URL(text)
     if (options.batch === "elasticsearch" && url.searchParams.has("filter_path")) url.searchParams.set("filter_path", bulkFilter)
+    latestUrl = { text, url }
+    return url
+  }
+
+  const requestOf = (frame: Frame, body: Buffer | undefined, contentType: string, idempotencyKey: string): Request => {
+    const url = urlOf(frame)
+    const headers: Record<string, string> = { "content-type": contentType, "idempotency-key": idempotencyKey }
     for (const [name, template] of headerTemplates) headers[name.toLowerCase()] = template.text(frame, inHeader)
     return { url, headers, body }
   }
@@ -141,8 +152,8 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     }
     return {
       ...limits,
-      recordsMax: 1,
-      bytesMax: 1,
+      ...singleRead,
+      sendsSingly: true,
       send: (batch, outcomes) => attempt((signal) => send(batch, outcomes, signal))
     }
   }
