@@ -2,6 +2,7 @@ import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { expect, it } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
 import { emptyTable } from "../src/codec/FieldTable.js"
+import type { Exchange } from "../src/exchanges/Exchange.js"
 import { Router, type RouterPorts } from "../src/routing/Router.js"
 import { type HostedQueue, Topology } from "../src/topology/Topology.js"
 
@@ -22,4 +23,14 @@ it.each<[string, (topology: Topology) => unknown]>([
   expect(kept()).toEqual(routes)
   change(topology)
   expect(kept()).toEqual([undefined, undefined])
+})
+
+it("an exchange that has no room for more routes goes on using those that it has", () => {
+  const topology = new Topology(() => 0)
+  const router = new Router(topology, {} as RouterPorts)
+  const exchange = topology.exchange("") as Exchange
+  const keys = Array.from({ length: 60_000 }, (_, at) => String(at))
+  for (const key of keys) router.route(exchange, {} as AmqpMessage, key)
+  expect(keys.findIndex((key) => exchange.keptRoute(key, topology.epoch) === undefined)).toBe(50_000)
+  expect(exchange.keptRoute("59999", topology.epoch)).toBeUndefined()
 })

@@ -90,9 +90,11 @@ export const readProperties = (bytes: Buffer): Properties => {
   return properties
 }
 
+const writer = new ByteWriter()
+
 /** Flags and values, as a buffer of its own. */
 export const writeProperties = (properties: Properties): Buffer => {
-  const writer = new ByteWriter()
+  writer.reset(4096)
   writer.uint16(0)
   let flags = 0
   layout.forEach(([name, type], index) => {

@@ -84,8 +84,8 @@ export const checkExchange = (declaration: ExchangeDeclaration): void => {
   }
 }
 
-/** Routes kept per exchange; with one more all are forgotten. */
-const routesMax = 10_000
+/** Enough for a fleet with a routing key for each device. */
+const routesMax = 50_000
 
 export class Exchange {
   /** Set when it leaves the topology. A later exchange of its name is another object. */
@@ -152,11 +152,14 @@ export class Exchange {
     return route?.epoch === epoch ? route : undefined
   }
 
-  keepRoute(routingKey: string, route: Route): void {
-    if (route.epoch !== this.routesEpoch || this.routesByKey.size >= routesMax) this.forgetRoutes()
+  /** Returns false if there is no room. Replacing routes instead would keep none long enough if more keys than that take turns. */
+  keepRoute(routingKey: string, route: Route): boolean {
+    if (route.epoch !== this.routesEpoch) this.forgetRoutes()
+    if (this.routesByKey.size >= routesMax) return false
     this.routesEpoch = route.epoch
     this.keptRouteBytes += 256 + routingKey.length + 8 * (route.queues.length + (route.exchanges?.length ?? 0))
     this.routesByKey.set(routingKey, route)
+    return true
   }
 
   forgetRoutes(): void {

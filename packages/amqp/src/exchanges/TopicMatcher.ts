@@ -13,12 +13,19 @@ import { work } from "@effectmq/queues/scheduling/Work"
 /** Most nodes have one child or none, and so need no map. */
 class Node {
   bindings: FewBindings = undefined
+  /** The `step` in which a key last led here. */
+  enteredIn = 0
   private next: Node | Map<string, Node> | undefined = undefined
 
   constructor(readonly word: string) {}
 
   get isEmpty(): boolean {
     return this.bindings === undefined && this.next === undefined
+  }
+
+  /** A `#` at the end of its patterns, which matches whatever words follow. */
+  get takesAll(): boolean {
+    return this.word === "#" && this.next === undefined
   }
 
   child(word: string): Node | undefined {
@@ -48,6 +55,8 @@ const wordsOf = (key: string): ReadonlyArray<string> => (key === "" ? [] : key.s
 export class TopicMatcher implements Matcher {
   readonly byKeyOnly = true
   private readonly root = new Node("")
+  /** Counts the lists of nodes that matches have built, so that a node enters each list once. */
+  private step = 0
 
   check(): void {}
 
@@ -61,28 +70,37 @@ export class TopicMatcher implements Matcher {
     removeBelow(this.root, wordsOf(binding.routingKey), 0, binding)
   }
 
-  match({ routingKey }: Routed, found: (binding: Binding) => void): void {
-    let nodes = new Set<Node>()
-    enter(nodes, this.root)
-    for (const word of wordsOf(routingKey)) {
-      const next = new Set<Node>()
+  match({ routingKey: key }: Routed, found: (binding: Binding) => void): void {
+    let nodes: Array<Node> = []
+    enter(nodes, this.root, ++this.step)
+    // The empty key has no word.
+    for (let start = key === "" ? 1 : 0; start <= key.length && !nodes.every(isDecided);) {
+      const dot = key.indexOf(".", start)
+      const word = key.slice(start, dot < 0 ? key.length : dot)
+      start += word.length + 1
+      const next: Array<Node> = []
+      const step = ++this.step
       for (const node of nodes) {
         // A node for `#` takes any further word.
-        if (node.word === "#") enter(next, node)
-        enter(next, node.child("*"))
-        if (word !== "#") enter(next, node.child(word))
+        if (node.word === "#") enter(next, node, step)
+        enter(next, node.child("*"), step)
+        if (word !== "#") enter(next, node.child(word), step)
       }
-      work.units += 1 + nodes.size
-      if (next.size === 0) return
+      work.units += 1 + nodes.length
       nodes = next
     }
     for (const { bindings } of nodes) eachBinding(bindings, found)
   }
 }
 
+const isDecided = (node: Node): boolean => node.takesAll
+
 /** With the `#` behind it, which may stand for no word. */
-const enter = (nodes: Set<Node>, first: Node | undefined): void => {
-  for (let node = first; node !== undefined && !nodes.has(node); node = node.child("#")) nodes.add(node)
+const enter = (nodes: Array<Node>, first: Node | undefined, step: number): void => {
+  for (let node = first; node !== undefined && node.enteredIn !== step; node = node.child("#")) {
+    node.enteredIn = step
+    nodes.push(node)
+  }
 }
 
 /** Takes nodes away that lead nowhere now. */

@@ -88,9 +88,7 @@ export class Router {
   }
 
   private keep(exchange: Exchange, routingKey: string, route: Route): void {
-    if (exchange.isDeleted) return
-    exchange.keepRoute(routingKey, route)
-    this.keepers.set(exchange, true, exchange.keptRouteBytes)
+    if (!exchange.isDeleted && exchange.keepRoute(routingKey, route)) this.keepers.set(exchange, true, exchange.keptRouteBytes)
   }
 
   /** The route of a message by its own key and by `moreKeys`, as far as the rights allow. */

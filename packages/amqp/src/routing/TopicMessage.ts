@@ -55,25 +55,35 @@ export const toTopicMessage = (
 
 const noHeaders: ReadonlyArray<never> = []
 
-export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
+const propertiesOf = (message: Message, expirationMs: number): Buffer => {
   const given = message.properties
   const replyTopic =
     given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: keyOfTopic(given.responseTopic) }]
-  const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
-  const persistent = message.qos > 0
   const headers = given === undefined ? noHeaders : [...headersOfProperties(given), ...replyTopic]
-  const properties = writeProperties({
+  return writeProperties({
+    deliveryMode: message.qos > 0 ? 2 : 1,
+    expiration: expirationMs < 0 ? undefined : String(expirationMs),
     // A record of a bound topic has no publisher.
-    ...fromHeaders(headers, message.publisher === "" ? undefined : message),
-    deliveryMode: persistent ? 2 : 1,
-    expiration: expirationMs < 0 ? undefined : String(expirationMs)
+    ...fromHeaders(headers, message.publisher === "" ? undefined : message)
   })
-  const taken = framedMessage(sharedExchange, keyOfTopic(message.topic), properties, message.payload, {
-    persistent,
-    priority: -1,
-    expirationMs,
-    publishedAtMs: nowMs
-  })
+}
+
+/** The last message without properties and expiry. The messages of one read or one batch have the same AMQP properties. */
+let lastPlain: (Pick<Message, "publisher" | "publishedAtMs" | "qos"> & { readonly properties: Buffer }) | undefined
+
+const plainPropertiesOf = (message: Message): Buffer => {
+  const { publishedAtMs, publisher, qos } = message
+  if (lastPlain?.publishedAtMs !== publishedAtMs || lastPlain.publisher !== publisher || lastPlain.qos !== qos)
+    lastPlain = { publisher, publishedAtMs, qos, properties: propertiesOf(message, -1) }
+  return lastPlain.properties
+}
+
+export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
+  const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
+  const isPlain = message.properties === undefined && expirationMs < 0
+  const properties = isPlain ? plainPropertiesOf(message) : propertiesOf(message, expirationMs)
+  const facts = { persistent: message.qos > 0, priority: -1, expirationMs, publishedAtMs: nowMs }
+  const taken = framedMessage(sharedExchange, keyOfTopic(message.topic), properties, message.payload, facts, Buffer.allocUnsafe)
   taken.sourceId = sourceIdOfMessage(message)
   return taken
 }

@@ -304,7 +304,7 @@ export class StreamPartition implements Acknowledger {
     if (!hasSubscribers && !hasQueues) return
     const message = streamMessage(record, topic, nowMs)
     if (message.isExpired(nowMs)) return
-    if (this.takers?.mayWant(topic) === true) {
+    if (hasQueues || this.takers?.mayWant(topic) === true) {
       // A restore, or a shard that has lost its end, gives the offset to another record.
       const checksum = crc32c(message.bytes, message.payloadStart, message.payloadEnd)
       message.sourceId = sourceIdOf("record", this.sourceName, offset, record.timestampMs, topic, checksum)

@@ -21,9 +21,12 @@ export const headerBytes = (value: RecordHeader["value"] = ""): Buffer =>
 
 /** undefined where the value is too long or binary: not UTF-8, or with a null character [MQTT-1.5.4-1], [MQTT-1.5.4-2]. */
 export const headerText = (value: RecordHeader["value"] = "", bytesMax = valueBytesMax): string | undefined => {
-  if (Buffer.byteLength(value) > bytesMax) return undefined
-  if (typeof value === "string") return value.includes("\u0000") ? undefined : value
-  return value.includes(0) || !isUtf8(value) ? undefined : headerBytes(value).toString("utf8")
+  // A character has at most three bytes, so the bytes of a short text need not be counted.
+  if (value.length * 3 > bytesMax && Buffer.byteLength(value) > bytesMax) return undefined
+  const text = typeof value === "string" ? value : (Buffer.isBuffer(value) ? value : headerBytes(value)).toString()
+  if (text.includes("\u0000")) return undefined
+  // Decoding turns invalid bytes into the replacement character.
+  return typeof value !== "string" && text.includes("\ufffd") && !isUtf8(value) ? undefined : text
 }
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }

@@ -88,17 +88,30 @@ export const parseFilter = (text: string, limits: TopicLimits): ParsedFilter | s
   return filterError(text, limits) ?? { kind: "plain", filter: text }
 }
 
-/** Whether a filter matches a topic name, the slow and plain way; wildcards do not match a leading `$` [MQTT-4.7.2-1]. */
+const levelEnd = (text: string, start: number): number => {
+  let end = start
+  while (end < text.length && text.charCodeAt(end) !== 0x2f) end++
+  return end
+}
+
+/** Whether one filter matches a topic name. Wildcards do not match a leading `$` [MQTT-4.7.2-1]. */
 export const matchesFilter = (filter: string, topic: string): boolean => {
-  const filterLevels = filter.split("/")
-  const topicLevels = topic.split("/")
-  if (topic.charCodeAt(0) === 0x24 && (filterLevels[0] === "+" || filterLevels[0] === "#")) return false
-  for (let level = 0; level < filterLevels.length; level++) {
-    if (filterLevels[level] === "#") return true
-    if (level >= topicLevels.length) return false
-    if (filterLevels[level] !== "+" && filterLevels[level] !== topicLevels[level]) return false
+  for (let start = 0, topicStart = 0; ;) {
+    const end = levelEnd(filter, start)
+    const only = end - start === 1 ? filter[start] : ""
+    if ((only === "+" || only === "#") && start === 0 && topic.startsWith("$")) return false
+    if (only === "#") return true
+    if (topicStart > topic.length) return false
+    const topicEnd = levelEnd(topic, topicStart)
+    if (only !== "+") {
+      if (topicEnd - topicStart !== end - start) return false
+      for (let at = 0; at < end - start; at++)
+        if (filter.charCodeAt(start + at) !== topic.charCodeAt(topicStart + at)) return false
+    }
+    if (end === filter.length) return topicEnd === topic.length
+    start = end + 1
+    topicStart = topicEnd + 1
   }
-  return filterLevels.length === topicLevels.length
 }
 
 /** Whether every topic that `inner` matches is matched by `outer`. */
