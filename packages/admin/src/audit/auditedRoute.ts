@@ -19,24 +19,20 @@ export const auditedRoute = <A, E, R>(handler: Effect.Effect<A, E, R>) =>
     const { method, url } = yield* HttpServerRequest.HttpServerRequest
     const isRead = method === "GET" || method === "HEAD"
     if (trail === undefined && isRead) return yield* handler
-    const [path, parameters] = url.split("?")
     const actor = actorOf("admin API", user, address)
-    const entry = {
-      tenant: new URLSearchParams(parameters).get("tenant") ?? "",
-      by: actor.by,
-      address,
-      action: method,
-      target: path
+    const entry = () => {
+      const [target, parameters] = url.split("?")
+      return { tenant: new URLSearchParams(parameters).get("tenant") ?? "", by: actor.by, address, action: method, target }
     }
     const answer = yield* Effect.tapError(actingAs(actor, Effect.andThen(noteImageBefore, handler)), (error) =>
       Effect.sync(() => {
-        if (error instanceof AdminError && error.status === 403) trail?.record("access", { kind: "denied", ...entry })
+        if (error instanceof AdminError && error.status === 403) trail?.record("access", { kind: "denied", ...entry() })
       })
     )
     if (isRead) return answer
     yield* (yield* RecentChanges).stored ?? Effect.void
     if (trail === undefined) return answer
-    if (actor.isRecorded !== true) trail.record("changes", { kind: "admin-call", ...entry })
+    if (actor.isRecorded !== true) trail.record("changes", { kind: "admin-call", ...entry() })
     yield* trail.stored("changes")
     return answer
   })

@@ -4,7 +4,7 @@
 import type { Responder } from "./dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/tracing/core/Traceparent"
-import { CurrentSpan, traced } from "@effectmq/metrics/tracing/Spans"
+import { CurrentSpan, Spans, traced } from "@effectmq/metrics/tracing/Spans"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -16,7 +16,9 @@ const prefix = "/api/v1"
 const routeOf = (routes: ReadonlyArray<string>, method: string, url: string): string | undefined => {
   const asked = `${method} ${url.replace(/\?.*/s, "").slice(prefix.length)}`
   const parts = asked.split("/")
+  const resource = `${parts[0]}/${parts[1]}`
   const fits = (route: string) => {
+    if (!route.startsWith(resource)) return false
     const wanted = route.split("/")
     return wanted.length === parts.length && wanted.every((part, at) => part.startsWith(":") || part === parts[at])
   }
@@ -32,7 +34,7 @@ const outcome = (exit: Exit.Exit<{ readonly status: number }, unknown>) => {
   return { error: status >= 500 ? String(status) : undefined, attributes: { "http.response.status_code": status } }
 }
 
-export const withSpans = <E, R>(app: Responder<E, R>, routes: ReadonlyArray<string>): Responder<E, R> =>
+const inSpan = <E, R>(app: Responder<E, R>, routes: ReadonlyArray<string>): Responder<E, R> =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers, method, url }) => {
     const route = routeOf(routes, method, url)
     return traced(app, route === undefined ? method : `${method} ${route}`, {
@@ -42,6 +44,12 @@ export const withSpans = <E, R>(app: Responder<E, R>, routes: ReadonlyArray<stri
       outcome
     })
   })
+
+/** The search for the route is skipped while tracing is off. */
+export const withSpans = <E, R>(app: Responder<E, R>, routes: ReadonlyArray<string>): Responder<E, R> => {
+  const tracedApp = inSpan(app, routes)
+  return Effect.flatMap(Spans, ({ isOn }) => (isOn ? tracedApp : app))
+}
 
 /** What goes along with a call that is passed to another node; undefined where it is not sampled. */
 export const currentTraceparent: Effect.Effect<string | undefined> = Effect.map(CurrentSpan, (span) =>

@@ -4,7 +4,6 @@
  * Effect's `HttpRouter` is one service that Layers fill, and its errors are untyped. The admin API gets its routes from the protocols that have
  * started, and must answer every error as JSON, so it keeps the routes as values and uses only the router's matcher.
  */
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FindMyWay from "effect/http/FindMyWay"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -60,10 +59,11 @@ export const dispatch = <Route extends AnyRoute>(
     const found = matcher.find(method, url) ?? (method === "HEAD" ? matcher.find("GET", url) : undefined)
     if (found === undefined) return Effect.fail(new RouteNotFound({ request }))
     const { handler: route, params, searchParams } = found
-    const context = Context.make(HttpRouter.RouteContext, { route, params }).pipe(
-      Context.add(ParsedSearchParams, searchParams),
-      Context.add(HttpServerRequest, prefix === "" ? request : request.modify({ url: url.slice(prefix.length) || "/" }))
+    // Providing a whole context would copy all of the node's services for each request.
+    return (route.uninterruptible ? route.handler : Effect.interruptible(route.handler)).pipe(
+      Effect.provideService(HttpRouter.RouteContext, { route, params }),
+      Effect.provideService(ParsedSearchParams, searchParams),
+      Effect.provideService(HttpServerRequest, prefix === "" ? request : request.modify({ url: url.slice(prefix.length) || "/" }))
     )
-    return Effect.provideContext(route.uninterruptible ? route.handler : Effect.interruptible(route.handler), context)
   })
 }
