@@ -46,13 +46,13 @@ const messageOf = ({ exchange, routingKey }: ExchangeDestination, content: Conte
   if (Buffer.byteLength(routingKey) > 255) throw new Error("a routing key has at most 255 bytes")
   const { amqp, headers, isDurable, payload = empty } = content
   const properties = amqp === undefined ? { ...fromHeaders(headers), deliveryMode: isDurable ? 2 : 1 } : fromPlain(amqp)
-  const message = framedMessage(exchange, routingKey, writeProperties(properties), payload, {
+  const facts = {
     persistent: properties.deliveryMode === 2,
     priority: properties.priority ?? -1,
     expirationMs: /^\d{1,15}$/.test(properties.expiration ?? "") ? Number(properties.expiration) : -1,
     publishedAtMs: nowMs
-  })
-  return withoutMqttOrigin(message)
+  }
+  return withoutMqttOrigin(framedMessage(exchange, routingKey, writeProperties(properties), payload, facts, Buffer.allocUnsafe))
 }
 
 /** @throws where the message is not valid, or the exchange or queue is missing */
