@@ -8,8 +8,7 @@
  * In its place stays the count of such returns, `~3`, which rules put before their marks: `~3,mark;signature`. It needs no signature,
  * because no rule skips a message for it. At its limit the publish is refused.
  */
-import { createHash, timingSafeEqual } from "node:crypto"
-import { keyedHmac } from "./keyedHmac.js"
+import { createHash, createHmac, timingSafeEqual } from "node:crypto"
 
 export const chainHeader = "effectmq-rules"
 
@@ -51,8 +50,7 @@ export type ChainSigner = (payload: Uint8Array | undefined) => string
 /** For many payloads with the same chain. `run` is that of the chain's last rule. */
 export const chainSigner = (chain: Chain, run: string): ChainSigner => {
   const marks = `${chain.join(",")};`
-  const codeOf = keyedHmac(run, marks)
-  return (payload = empty) => marks + codeOf(payload).slice(0, 22)
+  return (payload = empty) => marks + createHmac("sha256", run).update(marks).update(payload).digest("base64url").slice(0, 22)
 }
 
 export const signChain = (chain: Chain, run: string, payload?: Uint8Array): string => chainSigner(chain, run)(payload)
