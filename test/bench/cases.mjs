@@ -102,6 +102,7 @@ export const cases = {
     title: "10 pairs, QoS 1, MQTT 5 with seven properties, 20,000 topics, 120 bytes",
     qos: 1,
     devices: 2000,
+    warmUpMs: 2000,
     payloadBytes: 120,
     groupWindow: 1000,
     among: beside,

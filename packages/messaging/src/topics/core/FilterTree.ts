@@ -4,10 +4,10 @@
  * Filters without wildcards are in a map of their own, so that a tree of a million exact filters costs one look-up.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { LevelNode } from "./LevelNode.js"
 import { hasWildcard } from "./TopicFilter.js"
 
-class Node<V> {
-  children: Map<string, Node<V>> | undefined = undefined
+class Node<V> extends LevelNode<Node<V>> {
   plus: Node<V> | undefined = undefined
   /** Value of the filter that ends here. */
   value: V | undefined = undefined
@@ -15,13 +15,13 @@ class Node<V> {
   hash: V | undefined = undefined
 
   isEmpty(): boolean {
-    return this.children === undefined && this.plus === undefined && this.value === undefined && this.hash === undefined
+    return !this.hasChildren && this.plus === undefined && this.value === undefined && this.hash === undefined
   }
 }
 
 export class FilterTree<V> {
   private readonly exact = new LargeMap<string, V>()
-  private readonly root = new Node<V>()
+  private readonly root = new Node<V>("")
   private wildcards = 0
 
   get size(): number {
@@ -35,7 +35,7 @@ export class FilterTree<V> {
     let node: Node<V> | undefined = this.root
     for (let index = 0; index < levels.length - (isHash ? 1 : 0) && node !== undefined; index++) {
       const level = levels[index] as string
-      node = level === "+" ? node.plus : node.children?.get(level)
+      node = level === "+" ? node.plus : node.child(level)
     }
     return isHash ? node?.hash : node?.value
   }
@@ -51,13 +51,12 @@ export class FilterTree<V> {
     for (let index = 0; index < levels.length - (isHash ? 1 : 0); index++) {
       const level = levels[index] as string
       if (level === "+") {
-        node = node.plus ??= new Node<V>()
+        node = node.plus ??= new Node<V>("+")
       } else {
-        const children = (node.children ??= new LargeMap<string, Node<V>>())
-        let child = children.get(level)
+        let child = node.child(level)
         if (child === undefined) {
-          child = new Node<V>()
-          children.set(level, child)
+          child = new Node<V>(level)
+          node.add(child)
         }
         node = child
       }
@@ -88,13 +87,10 @@ export class FilterTree<V> {
       this.deleteBelow(node.plus, levels, index + 1)
       if (node.plus.isEmpty()) node.plus = undefined
     } else {
-      const child = node.children?.get(level)
+      const child = node.child(level)
       if (child === undefined) return
       this.deleteBelow(child, levels, index + 1)
-      if (child.isEmpty()) {
-        node.children?.delete(level)
-        if (node.children?.size === 0) node.children = undefined
-      }
+      if (child.isEmpty()) node.remove(child)
     }
   }
 
@@ -109,7 +105,7 @@ export class FilterTree<V> {
     if (node.value !== undefined) yield [prefix.slice(0, -1), node.value]
     if (node.hash !== undefined) yield [`${prefix}#`, node.hash]
     if (node.plus !== undefined) yield* this.entriesBelow(node.plus, `${prefix}+/`)
-    for (const [level, child] of node.children ?? []) yield* this.entriesBelow(child, `${prefix}${level}/`)
+    for (const child of node.all()) yield* this.entriesBelow(child, `${prefix}${child.level}/`)
   }
 
   /** The filters that match a topic name which does not begin with `$`. It is slower than `match`. */
@@ -121,7 +117,7 @@ export class FilterTree<V> {
       if (node.hash !== undefined) filters.push(`${prefix}#`)
       if (index === levels.length) return void (node.value !== undefined && filters.push(prefix.slice(0, -1)))
       visit(node.plus, `${prefix}+/`, index + 1)
-      visit(node.children?.get(levels[index]), `${prefix}${levels[index]}/`, index + 1)
+      visit(node.child(levels[index]), `${prefix}${levels[index]}/`, index + 1)
     }
     visit(this.root, "", 0)
     return filters
@@ -140,7 +136,7 @@ export class FilterTree<V> {
     // Wildcards in the first level do not match topics that begin with $ [MQTT-4.7.2-1].
     if (topic.charCodeAt(0) === 0x24) {
       const end = levelEnd(topic, 0)
-      const child = this.root.children?.get(topic.slice(0, end))
+      const child = this.root.child(topic.slice(0, end))
       if (child !== undefined) this.matchBelow(child, topic, end + 1, visit)
     } else {
       this.matchBelow(this.root, topic, 0, visit)
@@ -155,11 +151,11 @@ export class FilterTree<V> {
       if (node.value !== undefined) visit(node.value)
       return
     }
-    const { children, plus } = node
-    if (children === undefined && plus === undefined) return
+    const { hasChildren, plus } = node
+    if (!hasChildren && plus === undefined) return
     const end = levelEnd(topic, start)
     if (plus !== undefined) this.matchBelow(plus, topic, end + 1, visit)
-    const child = children?.get(topic.slice(start, end))
+    const child = hasChildren ? node.child(topic.slice(start, end)) : undefined
     if (child !== undefined) this.matchBelow(child, topic, end + 1, visit)
   }
 }

@@ -2,45 +2,10 @@
  * A tree of topic names, one value per name: finds the values of all names that a filter matches, piece by piece. The mirror of
  * `FilterTree`.
  */
-import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { LevelNode } from "./LevelNode.js"
 
-class Node<V> {
-  /** Most nodes have one child at most, and a map would cost four times as much as the node. */
-  private children: Map<string, Node<V>> | Node<V> | undefined = undefined
+class Node<V> extends LevelNode<Node<V>> {
   value: V | undefined = undefined
-
-  constructor(readonly level: string) {}
-
-  get hasChildren(): boolean {
-    return this.children !== undefined
-  }
-
-  get hasMap(): boolean {
-    return this.children instanceof Map
-  }
-
-  child(level: string): Node<V> | undefined {
-    const { children } = this
-    return children instanceof Map ? children.get(level) : children?.level === level ? children : undefined
-  }
-
-  add(child: Node<V>): void {
-    const { children } = this
-    if (children === undefined) this.children = child
-    else if (children instanceof Map) children.set(child.level, child)
-    else this.children = new LargeMap<string, Node<V>>().set(children.level, children).set(child.level, child)
-  }
-
-  remove(child: Node<V>): void {
-    const { children } = this
-    if (children instanceof Map && children.size > 1) children.delete(child.level)
-    else this.children = undefined
-  }
-
-  all(): IterableIterator<Node<V>> {
-    const { children } = this
-    return (children instanceof Map ? children : children === undefined ? [] : [children]).values()
-  }
 }
 
 /** Checked on Node 26: a node with its level and its share of its parent's map, and a map with few entries. */
