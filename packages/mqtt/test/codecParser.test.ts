@@ -202,6 +202,15 @@ describe("TopicCache", () => {
     }
   })
 
+  it("grows for a fleet, and gives that memory back", () => {
+    const cache = new TopicCache(65_536)
+    const topics = Array.from({ length: 5000 }, (_, device) => `site/${device}/${device % 10 === 0 ? "\u00e4" : "state"}`)
+    for (let round = 0; round < 5; round++) expect(topics.map((topic) => get(cache, topic))).toEqual(topics)
+    expect(cache.bytes).toBeGreaterThan(topics.join("").length)
+    cache.expire()
+    expect(cache.bytes).toBe(0)
+  })
+
   it("judges a topic each time it is not known", () => {
     const cache = new TopicCache(1)
     for (let round = 0; round < 2; round++) {

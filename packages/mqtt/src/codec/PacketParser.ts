@@ -44,7 +44,7 @@ export interface PacketHandler {
 }
 
 /** Shared by all parsers of the process: topics recur across clients. */
-const sharedTopics = new TopicCache(16_384)
+const sharedTopics = new TopicCache(262_144)
 
 const nothing = Buffer.alloc(0)
 

@@ -1,12 +1,14 @@
 /**
  * Topic names as they come off the wire: checked once, then kept as strings.
  *
- * A `TopicCache` maps bytes to the string made of them, so that a topic that is published again and again costs a hash and a
- * comparison, no decoding, and is the same string object each time (with its hash already computed for maps). Direct mapped
- * and bounded. A colliding topic takes the slot over only if it comes twice in a row, so a fleet with more topics than slots does not
- * fill the old generation with strings that are never found again. What is in the cache has passed every check.
+ * A `TopicCache` maps bytes to the string made of them, so that a topic that is published again is the same string each time. That matters
+ * more than the decoding: V8 interns a new string when a map is asked for it, which costs half as much as a whole small message.
+ *
+ * The cache is direct mapped, and grows while it misses. A topic takes a slot over only when it comes there twice in a row, so topics that
+ * never recur are not kept. What is in the cache has passed every check.
  */
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { MalformedPacket } from "./MalformedPacket.js"
 import { decodeUtf8 } from "./Utf8.js"
 
@@ -15,6 +17,11 @@ const hash = 0x23
 
 /** Longer topics are decoded each time. */
 const cachedBytesMax = 256
+
+const slotsMin = 1024
+const bytesMax = 16 * 1024 * 1024
+/** Estimates of a slot, and of a string beside its characters. */
+const [slotBytes, textBytes] = [12, 32]
 
 export const hasWildcardByte = (buffer: Buffer, start: number, end: number): boolean => {
   for (let i = start; i < end; i++) {
@@ -31,11 +38,6 @@ export const decodeTopicName = (buffer: Buffer, start: number, end: number): str
   return decodeUtf8(buffer, start, end)
 }
 
-/** Has a 1 for each byte that `decodeTopicName` must look at. A name without such bytes is valid ASCII. */
-const specialBytes = Uint8Array.from({ length: 256 }, (_, byte) =>
-  byte === 0 || byte === plus || byte === hash || byte > 127 ? 1 : 0
-)
-
 /** Whether `text`, which is ASCII, is what stands at `buffer[start, start + text.length)`. */
 export const sameAscii = (text: string, buffer: Buffer, start: number): boolean => {
   for (let i = 0; i < text.length; i++) {
@@ -44,22 +46,26 @@ export const sameAscii = (text: string, buffer: Buffer, start: number): boolean 
   return true
 }
 
+/** The string of such a topic cannot be compared with bytes. */
+interface NonAscii {
+  readonly text: string
+  readonly encoded: Buffer
+}
+
+const sizeOf = (topic: string | NonAscii): number =>
+  topic === "" ? 0 : typeof topic === "string" ? textBytes + topic.length : 8 * textBytes + 3 * topic.encoded.length
+
 export class TopicCache {
   bytes = 0
-  private readonly texts: Array<string>
-  /** The encoded form where it is not ASCII, as the string cannot be compared then. */
-  private readonly encoded: Array<Buffer | undefined>
+  private topics: Array<string | NonAscii> = []
   /** By slot, the hash of the topic that was last asked for. */
-  private readonly sums: Int32Array
-  private readonly mask: number
+  private sums = new Int32Array(0)
+  private missCount = 0
 
-  /** @param slots a power of two. */
-  constructor(slots: number) {
-    if (slots < 1 || (slots & (slots - 1)) !== 0) throw new Error(`slots is ${slots} and not a power of two`)
-    this.texts = new Array<string>(slots).fill("")
-    this.encoded = new Array<Buffer | undefined>(slots).fill(undefined)
-    this.sums = new Int32Array(slots)
-    this.mask = slots - 1
+  /** @param slotsMax a power of two. */
+  constructor(private readonly slotsMax: number) {
+    if (slotsMax < 1 || (slotsMax & (slotsMax - 1)) !== 0) throw new Error(`slotsMax is ${slotsMax} and not a power of two`)
+    this.clear()
     registerCache(this)
   }
 
@@ -69,8 +75,7 @@ export class TopicCache {
   }
 
   clear(): void {
-    this.texts.fill("")
-    this.encoded.fill(undefined)
+    this.reset(slotsMin)
     this.bytes = 0
   }
 
@@ -80,32 +85,37 @@ export class TopicCache {
     if (size === 0 || size > cachedBytesMax) return decodeTopicName(buffer, start, end)
     // FNV-1a
     let sum = 0x811c9dc5 | 0
-    let special = 0
-    for (let i = start; i < end; i++) {
-      const byte = buffer[i] as number
-      sum = Math.imul(sum ^ byte, 0x01000193)
-      special |= specialBytes[byte] as number
+    for (let i = start; i < end; i++) sum = Math.imul(sum ^ (buffer[i] as number), 0x01000193)
+    const { sums } = this
+    const slot = (sum ^ (sum >>> 15)) & (sums.length - 1)
+    if (sums[slot] !== sum) {
+      sums[slot] = sum
+      if (sums.length < this.slotsMax && ++this.missCount > sums.length / 2) this.reset(4 * sums.length)
+      return decodeTopicName(buffer, start, end)
     }
-    const slot = (sum ^ (sum >>> 15)) & this.mask
-    if (this.sums[slot] !== sum) {
-      this.sums[slot] = sum
-      return special === 0 ? buffer.toString("latin1", start, end) : decodeTopicName(buffer, start, end)
-    }
-    const text = this.texts[slot] as string
-    const encoded = this.encoded[slot]
-    if (encoded === undefined) {
-      if (text.length === size && sameAscii(text, buffer, start)) return text
-    } else if (encoded.length === size && encoded.compare(buffer, start, end) === 0) {
-      return text
+    const known = this.topics[slot] as string | NonAscii
+    if (typeof known === "string") {
+      if (known.length === size && sameAscii(known, buffer, start)) return known
+    } else if (known.encoded.compare(buffer, start, end) === 0) {
+      return known.text
     }
     return this.fill(slot, buffer, start, end)
   }
 
   private fill(slot: number, buffer: Buffer, start: number, end: number): string {
     const text = decodeTopicName(buffer, start, end)
-    this.bytes += text.length - (this.texts[slot] as string).length
-    this.texts[slot] = text
-    this.encoded[slot] = text.length === end - start ? undefined : Buffer.from(buffer.subarray(start, end))
+    if (this.bytes >= bytesMax) return text
+    const topic = text.length === end - start ? text : { text, encoded: ownCopy(buffer.subarray(start, end)) }
+    this.bytes += sizeOf(topic) - sizeOf(this.topics[slot] as string | NonAscii)
+    this.topics[slot] = topic
     return text
+  }
+
+  private reset(slotsWanted: number): void {
+    const slots = Math.min(slotsWanted, this.slotsMax)
+    this.topics = new Array<string | NonAscii>(slots).fill("")
+    this.sums = new Int32Array(slots)
+    this.missCount = 0
+    this.bytes = slots * slotBytes
   }
 }

@@ -3,9 +3,14 @@
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 
+/** Topics come in runs with the same first levels, and a map is slow to look up a string that it has not seen before. */
+class Children<Child> extends LargeMap<string, Child> {
+  recent: Child | undefined = undefined
+}
+
 export class LevelNode<Child extends LevelNode<Child>> {
   /** Most nodes have one child at most, and a map would cost four times as much as the node. */
-  private children: Map<string, Child> | Child | undefined = undefined
+  private children: Children<Child> | Child | undefined = undefined
 
   constructor(readonly level: string) {}
 
@@ -14,29 +19,35 @@ export class LevelNode<Child extends LevelNode<Child>> {
   }
 
   get hasMap(): boolean {
-    return this.children instanceof Map
+    return this.children instanceof Children
   }
 
   child(level: string): Child | undefined {
     const { children } = this
-    return children instanceof Map ? children.get(level) : children?.level === level ? children : undefined
+    if (!(children instanceof Children)) return children?.level === level ? children : undefined
+    if (children.recent?.level !== level) children.recent = children.get(level)
+    return children.recent
   }
 
   add(child: Child): void {
     const { children } = this
     if (children === undefined) this.children = child
-    else if (children instanceof Map) children.set(child.level, child)
-    else this.children = new LargeMap<string, Child>().set(children.level, children).set(child.level, child)
+    else if (children instanceof Children) children.set(child.level, child)
+    else this.children = new Children<Child>().set(children.level, children).set(child.level, child)
   }
 
   remove(child: Child): void {
     const { children } = this
-    if (children instanceof Map && children.size > 1) children.delete(child.level)
-    else this.children = undefined
+    if (children instanceof Children && children.size > 1) {
+      children.delete(child.level)
+      children.recent = undefined
+    } else {
+      this.children = undefined
+    }
   }
 
   all(): IterableIterator<Child> {
     const { children } = this
-    return (children instanceof Map ? children : children === undefined ? [] : [children]).values()
+    return (children instanceof Children ? children : children === undefined ? [] : [children]).values()
   }
 }

@@ -7,7 +7,18 @@
  */
 export type Levels = ReadonlyArray<string>
 
-export const levelsOf = (text: string): Levels => text.split("/")
+/** The same as `text.split("/")`, which takes several times as long for a topic because it calls into V8's runtime. */
+export const levelsOf = (text: string): Levels => {
+  let count = 1
+  for (let at = text.indexOf("/"); at !== -1; at = text.indexOf("/", at + 1)) count++
+  const levels = new Array<string>(count)
+  for (let depth = 0, start = 0; depth < count; depth++) {
+    const end = depth === count - 1 ? text.length : text.indexOf("/", start)
+    levels[depth] = text.slice(start, end)
+    start = end + 1
+  }
+  return levels
+}
 
 /** Matches every topic, also those that begin with `$`: no text says that. */
 export const everyTopic: Levels = ["#"]
