@@ -21,7 +21,7 @@ const mebibyte = 1024 * 1024
  * them in the background, so twice this amount must stay well below 64 MiB.
  */
 const growthBytesMax = 24 * mebibyte
-/** Parts report only some of their buffers, so the process is measured after each such step. */
+/** Parts report only some of their buffers, so the process is measured after each such step, or after a quarter of the room that is left. */
 const stepBytes = mebibyte / 2
 
 class YoungCollections {
@@ -57,11 +57,12 @@ class YoungCollections {
   }
 
   private readonly measure = (): void => {
-    afterAllocating(stepBytes, this.measure)
     const bytes = getHeapStatistics().external_memory
     this.grownBytes += Math.max(0, bytes - this.measuredBytes)
     this.measuredBytes = bytes
-    if (this.grownBytes < this.budget.of.deadBuffers.capped(growthBytesMax)) return
+    const roomBytes = this.budget.of.deadBuffers.capped(growthBytesMax) - this.grownBytes
+    afterAllocating(Math.max(stepBytes, roomBytes / 4), this.measure)
+    if (roomBytes > 0) return
     // By then the input of this turn has been handled, and Node has reported the collections that began during it.
     this.scheduled ??= setImmediate(() => this.collect())
   }
