@@ -42,7 +42,7 @@ const queuePrefixes = ["__amqp.", "__amqp-passing."]
 const prefixes = ["__effectmq", ...queuePrefixes, "__moving.", "__node-"]
 
 /** RocketMQ's retry and dead-letter topics. They belong to clients, but the broker copies messages of any topic into them. */
-export const holdsCopies = (name: string): boolean => /^\.(RETRY|DLQ)\.[^/]+$/.test(name)
+export const holdsCopies = (name: string): boolean => name.startsWith(".") && /^\.(RETRY|DLQ)\.[^/]+$/.test(name)
 
 /** Whether the broker reads the topic by key in normal operation, so that an index of its keys is worth its cost. */
 export const isReadByKey = (name: string): boolean => name === "__mqtt"

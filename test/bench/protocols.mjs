@@ -77,7 +77,11 @@ const parts = {
       mqttRate("qos1-pairs", "10 pairs, QoS 1", "QoS 1"),
       mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
       mqttRate("qos1-one-pair", "one pair, QoS 1, one message in flight", "one pair"),
-      mqttRate("qos1-gateways", "10 pairs, QoS 1, MQTT 5 with seven properties, 20,000 topics", "properties and 20,000 topics"),
+      mqttRate(
+        "qos1-gateways",
+        "10 pairs, QoS 1, MQTT 5 with seven properties, 20,000 topics, 120 bytes",
+        "properties and 20,000 topics"
+      ),
       mqttRate("qos1-large", "10 pairs, QoS 1, 1 KiB", "1 KiB messages"),
       mqttRate("qos1-16k", "10 pairs, QoS 1, 16 KiB, 20 in flight", "16 KiB messages"),
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),

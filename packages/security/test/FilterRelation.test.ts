@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import { covers, intersects, matches } from "../src/acl/core/FilterRelation.js"
+import { areDisjoint, covers, fingerprintOf, intersects, levelsOf, matches } from "../src/acl/core/FilterRelation.js"
 
 /** Every list of 1 to `lengthMax` of the letters. */
 const lists = (letters: ReadonlyArray<string>, lengthMax: number): ReadonlyArray<ReadonlyArray<string>> => {
@@ -47,6 +47,16 @@ describe("FilterRelation", () => {
       }
     }
     expect(wrong).toEqual([])
+  })
+
+  it("rules out by their fingerprints only filters that have no topic in common", () => {
+    const isRuledOut = (left: string, right: string) => areDisjoint(fingerprintOf(levelsOf(left)), fingerprintOf(levelsOf(right)))
+    for (const left of filters) {
+      const wrong = [...filters, ...topics].filter((right) => isRuledOut(left, right) && intersects(left, right))
+      expect(wrong, left).toEqual([])
+    }
+    const areas = Array.from({ length: 500 }, (_, area) => `site/area-${area}/+/#`)
+    expect(areas.filter((filter) => !isRuledOut(filter, "site/area-7/pump/state")).length).toBeLessThan(25)
   })
 
   it("holds the laws of sets for filters of any depth", async () => {

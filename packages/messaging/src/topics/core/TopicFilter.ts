@@ -38,7 +38,9 @@ export const topicNameError = (topic: string, limits: TopicLimits): string | und
   if (topic.length > limits.lengthMax) return `a topic name has at most ${limits.lengthMax} characters`
   if (hasWildcard(topic)) return "a topic name must not contain wildcards"
   if (topic.indexOf("\u0000") !== -1) return "a topic name must not contain a null character"
-  if (levelsOf(topic) > limits.levelsMax) return `a topic name has at most ${limits.levelsMax} levels`
+  // A topic has at most one level more than it has characters, so a short one need not be counted.
+  if (topic.length >= limits.levelsMax && levelsOf(topic) > limits.levelsMax)
+    return `a topic name has at most ${limits.levelsMax} levels`
   return undefined
 }
 
