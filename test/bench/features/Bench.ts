@@ -89,7 +89,7 @@ export class Bench extends Resources {
     return JSON.parse(String(await this.call("GET", path)))
   }
 
-  /** Creates an object of the admin API, and deletes it when the case ends. */
+  /** Creates an object of the admin API, and deletes it with its data when the case ends. */
   async put(path: string, body: unknown = {}): Promise<void> {
     await this.call("PUT", path, body)
     this.onClose(() => this.call("DELETE", `${path}?loss=accept`))

@@ -34,7 +34,11 @@ const toAvroTopic: Destination = async (bench) => {
   return [{ ...action, schema: await registerSchema(bench, "AVRO", avroSchema) }, receiver]
 }
 
-const addRule = (bench: Bench, sql: string, action: object) => bench.put(`/rules/${unique("rule")}`, { sql, actions: [action] })
+const addRule = async (bench: Bench, sql: string, action: object) => {
+  const path = `/rules/${unique("rule")}`
+  await bench.call("PUT", path, { sql, actions: [action] })
+  bench.onClose(() => bench.call("DELETE", path))
+}
 
 const fields = "payload.device AS device, payload.celsius AS celsius, payload.note AS note"
 
