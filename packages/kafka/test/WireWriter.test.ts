@@ -14,10 +14,17 @@ it("sends adjacent batches as one piece without a copy, and joins no others", ()
   expect(writer.buffer.subarray(0, writer.position)).toEqual(Buffer.concat(apart))
 })
 
-it("sends many small batches as one piece", () => {
-  const batches = Array.from({ length: 200 }, (_, index) => Buffer.alloc(100 + index, index))
+it.each([100, 2000])("sends many batches of about %i bytes as one piece", (bytes) => {
+  const batches = Array.from({ length: 200 }, (_, index) => Buffer.alloc(bytes + index, index))
   const writer = new WireWriter()
   writer.batches(batches)
   expect(writer.buffer.readInt32BE()).toBe(Buffer.concat(batches).length)
   expect(writer.shared).toEqual([{ at: 4, bytes: Buffer.concat(batches) }])
+})
+
+it("keeps the order of large pieces and of the small ones between them", () => {
+  const pieces = [10, 20_000, 9000, 9000, 30_000, 20_000, 5, 7].map((length, index) => Buffer.alloc(length, index))
+  const writer = new WireWriter()
+  writer.pieces(pieces)
+  expect(Buffer.concat(writer.takePieces())).toEqual(Buffer.concat(pieces))
 })

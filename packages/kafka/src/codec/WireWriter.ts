@@ -79,20 +79,36 @@ export class WireWriter extends ByteWriter {
     let length = 0
     for (const batch of batches) length += batch.length
     this.length32(length)
-    const hasManySmall = length >= sharedBytesMin && length < batches.length * joinedBytesMin
-    this.pieces(hasManySmall ? [copyTogether(batches, length)] : batches)
+    if (length <= batches.length * joinedBytesMin) this.smallPieces(batches, length)
+    else this.pieces(batches)
   }
 
   /** Large ones are not copied. Neither are small ones that lie one behind the other in memory, as the batches of one read do. */
   pieces(pieces: ReadonlyArray<Uint8Array>): void {
-    for (const bytes of pieces.length > 1 ? joinAdjacent(pieces) : pieces) {
+    const joined = pieces.length > 1 ? joinAdjacent(pieces) : pieces
+    let [firstSmall, smallBytes] = [0, 0]
+    for (const [at, bytes] of joined.entries()) {
       if (bytes.length < sharedBytesMin) {
-        this.bytes(bytes)
+        smallBytes += bytes.length
         continue
       }
-      this.shared.push({ at: this.position, bytes })
-      this.sharedBytes += bytes.length
+      this.smallPieces(joined.slice(firstSmall, at), smallBytes)
+      this.share(bytes)
+      firstSmall = at + 1
+      smallBytes = 0
     }
+    this.smallPieces(joined.slice(firstSmall), smallBytes)
+  }
+
+  /** Many are copied once, into a buffer of their own. This writer's buffer would be copied each time it grows, and again when it is sent. */
+  private smallPieces(pieces: ReadonlyArray<Uint8Array>, length: number): void {
+    if (length >= sharedBytesMin) this.share(copyTogether(pieces, length))
+    else for (const bytes of pieces) this.bytes(bytes)
+  }
+
+  private share(bytes: Uint8Array): void {
+    this.shared.push({ at: this.position, bytes })
+    this.sharedBytes += bytes.length
   }
 
   /** Returns all that is written, in its order, and empties the writer. */

@@ -145,35 +145,47 @@ export class BatchTail {
    * are copied, so that their memory can still be given back.
    */
   read(fromOffset: number, limitOffset: number, options: ReadOptions): ReadResult {
-    const { batches, nextOffset } = this.#select(fromOffset, limitOffset, options)
+    const { bytesMax, keyFilter } = options
+    const { batches, nextOffset } =
+      keyFilter === undefined
+        ? this.#select(fromOffset, limitOffset, bytesMax)
+        : this.#selectPassing(fromOffset, limitOffset, bytesMax, keyFilter)
     return { batches: copyLent(batches), nextOffset }
   }
 
-  #select(fromOffset: number, limitOffset: number, options: ReadOptions): ReadResult {
+  /** It reads the offsets of only a few batches, because the header of each would be a miss of the processor's cache. */
+  #select(fromOffset: number, limitOffset: number, bytesMax: number): ReadResult {
+    const [first, limit] = [this.indexOf(fromOffset), this.indexOf(limitOffset)]
+    if (first >= limit) return { batches: [], nextOffset: limitOffset }
+    let end = first + 1
+    let bytes = this.at(first).length
+    while (end < limit && bytes + this.at(end).length <= bytesMax) bytes += this.at(end++).length
+    const isFull = end < limit || bytes >= bytesMax
+    const batches = this.#batches.slice(this.#head + first, this.#head + end)
+    return { batches, nextOffset: isFull ? batchEndOffset(this.at(end - 1)) : limitOffset }
+  }
+
+  #selectPassing(fromOffset: number, limitOffset: number, bytesMax: number, filter: KeyFilter): ReadResult {
     const batches: Array<Uint8Array> = []
-    const filter = options.keyFilter
+    const cursor = new RecordCursor()
     let bytes = 0
-    let cursor: RecordCursor | undefined
     let seenBytes = 0
     let nextOffset = fromOffset
     for (let index = this.indexOf(fromOffset); index < this.count; index++) {
       const batch = this.at(index)
       const endOffset = batchEndOffset(batch)
       if (endOffset > limitOffset) break
-      if (filter !== undefined) {
-        seenBytes += batch.length
-        cursor ??= new RecordCursor()
-        if (!batchPasses(batch, filter, cursor)) {
-          nextOffset = endOffset
-          if (seenBytes > filterBytesMax) return { batches, nextOffset }
-          continue
-        }
+      seenBytes += batch.length
+      if (!batchPasses(batch, filter, cursor)) {
+        nextOffset = endOffset
+        if (seenBytes > filterBytesMax) return { batches, nextOffset }
+        continue
       }
-      if (batches.length > 0 && bytes + batch.length > options.bytesMax) return { batches, nextOffset }
+      if (batches.length > 0 && bytes + batch.length > bytesMax) return { batches, nextOffset }
       batches.push(batch)
       bytes += batch.length
       nextOffset = endOffset
-      if (bytes >= options.bytesMax) return { batches, nextOffset }
+      if (bytes >= bytesMax) return { batches, nextOffset }
     }
     return { batches, nextOffset: limitOffset }
   }
