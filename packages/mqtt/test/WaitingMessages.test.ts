@@ -72,6 +72,18 @@ describe("the messages that wait for an offline client", () => {
     expect(pages).toEqual([topics.slice(0, 3), topics.slice(3, 6), topics.slice(6)])
   })
 
+  it("are listed without reading the many messages of other clients between and after them", async () => {
+    const world = await withOfflineClients()
+    const others = Array.from({ length: 200 }, () => "elsewhere")
+    publish(world, ["d/1", ...others, "d/2", "d/3", ...others, "d/4", ...others])
+    const logReaders = vi.spyOn(world.tenant.registry.get("device")?.context.space.routes ?? expect.unreachable(), "logReaders")
+    expect(await topicsIn(world)).toEqual(["d/1", "d/2", "d/3", "d/4"])
+    expect(new Set(logReaders.mock.calls.map(([topic]) => topic))).toEqual(new Set(["d/1", "d/2", "d/3", "d/4"]))
+    const { next } = await run(world, (waiting) => waiting.list(1))
+    expect((await run(world, (waiting) => waiting.list(2, next))).messages).toMatchObject([{ topic: "d/2" }, { topic: "d/3" }])
+    expect(await topicsIn(await world.crash())).toEqual(["d/1", "d/2", "d/3", "d/4"])
+  })
+
   it("are found by their ids, and no other message of the log is", async () => {
     const world = await withOfflineClients()
     publish(world, ["d/1", "elsewhere"])

@@ -401,6 +401,17 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     return position
   }
 
+  /** The first range from `offset` on that may hold entries which the reader has not accepted. Returns undefined if there is none. */
+  waitingRange(source: number, offset: number): { readonly start: number; readonly end: number } | undefined {
+    const from = Math.max(offset, this.safePosition(source))
+    // The queued entries lie before the position.
+    if (from < this.positions[source]) return { start: from, end: this.positions[source] }
+    const gaps = this.gapsBySource?.[source] ?? none
+    const start = offsetAfterGaps(gaps, from)
+    const end = Math.min(this.missedEnds[source], gapStartAt(gaps, start + 1))
+    return start < end ? { start, end } : undefined
+  }
+
   /** The entry waits, without what its message came in. */
   private enqueue({ message, source, offset }: LogEntry, match: M): void {
     const kept = message.compact()

@@ -34,6 +34,8 @@ interface Found {
 }
 
 const pieceBytesMax = 256 * 1024
+/** An estimate that sizes the read of a short range. */
+const entryBytes = 128
 
 const idsByDelivery = new WeakMap<Delivery, string>()
 let numberedCount = 0
@@ -149,7 +151,7 @@ export class WaitingMessages {
     )
   }
 
-  /** Finds the first `count` waiting messages from the offset on, and keeps no payload. */
+  /** Finds the first `count` waiting messages from the offset on, and keeps no payload. It skips what the feed knows to be for others. */
   private search(source: number, from: number, count: number): Effect.Effect<Found, StorageError> {
     return Effect.gen({ self: this }, function* () {
       const { log } = this.session.context.space
@@ -157,6 +159,7 @@ export class WaitingMessages {
       const messages: Found["messages"] = []
       const end = log.dispatched(source)
       let next = Math.max(from, this.positionOf(source))
+      const wants = (topic: string) => this.matchOf(topic) !== undefined
       const take = (entries: ReadonlyArray<LogEntry>, nextOffset: number): void => {
         for (const entry of entries) {
           const summary = entry.offset < end ? this.summaryIfWaiting(entry) : undefined
@@ -167,7 +170,12 @@ export class WaitingMessages {
         next = Math.min(end, Math.max(next + 1, nextOffset))
       }
       while (next < end && messages.length < count) {
-        yield* log.readOnce(source, next, pieceBytesMax, (topic) => this.matchOf(topic) !== undefined, take)
+        const range = this.session.outbound.feed?.waitingRange(source, next)
+        if (range === undefined || range.start >= end) return { messages, next: end }
+        next = range.start
+        const bytesMax = Math.min(pieceBytesMax, (range.end - next) * entryBytes)
+        // A search by key would look far beyond a short range.
+        yield* log.readOnce(source, next, bytesMax, wants, take, bytesMax === pieceBytesMax, () => range.end)
         yield* pause
       }
       return { messages, next }
