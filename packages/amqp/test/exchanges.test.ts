@@ -55,7 +55,7 @@ const field = fc.constantFrom<Field>(
   { type: "x", value: Buffer.from("1") },
   { type: "A", value: [long(1)] }
 )
-const fields = fc.dictionary(fc.constantFrom("a", "b", "c", "x-a"), field)
+const fields = fc.dictionary(fc.constantFrom<string>("a", "b", "c", "x-a"), field)
 const headersBinding = (destination: string, given: Readonly<Record<string, Field>>): Binding => ({
   ...binding(destination, ""),
   arguments: tableOf(given)

@@ -1,7 +1,7 @@
 /** A fetch gives the memory of its batches back to storage, but not before the connection has sent them. */
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { KafkaWorld, until } from "./support/KafkaWorld.js"
+import { type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
 
 const value = "v".repeat(300_000)
 const topics = [{ topic: "t", partitions: [{ partitionMaxBytes: 1_000_000 }] }]
@@ -48,4 +48,23 @@ it("holds no batches while it waits for more bytes", async () => {
   client.send("Fetch", 12, { maxWaitMs: 60_000, minBytes: 900_000, topics })
   await until(() => counts.lent > 0 && counts.givenBack === counts.lent)
   expect(client.socket.take().length).toBe(0)
+})
+
+it("does not reuse the copy of many small batches before a slow client has read it", async () => {
+  const world = await KafkaWorld.make()
+  onTestFinished(() => world.close())
+  const [slow, other] = [world.connect(), world.connect()]
+  for (const topic of ["a", "b"]) {
+    await world.createTopic(topic)
+    for (let count = 0; count < 200; count++) await other.produce(topic, [topic.repeat(1000)])
+  }
+  const fetchOf = (topic: string) => ({ topics: [{ ...topics[0], topic }] })
+  const recordsOf = ({ responses }: Fields): Buffer => Buffer.from(responses[0].partitions[0].records)
+  const expected = recordsOf(await other.call("Fetch", 12, fetchOf("a")))
+  slow.socket.pause()
+  const correlationId = slow.send("Fetch", 12, fetchOf("a"))
+  for (let count = 0; count < 3; count++) await other.call("Fetch", 12, fetchOf("b"))
+  slow.socket.resume()
+  expect(expected.length).toBeGreaterThan(200_000)
+  expect(recordsOf(await slow.answer("Fetch", 12, correlationId)).equals(expected)).toBe(true)
 })

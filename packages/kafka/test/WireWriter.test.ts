@@ -19,7 +19,7 @@ it.each([100, 2000])("sends many batches of about %i bytes as one piece", (bytes
   const writer = new WireWriter()
   writer.batches(batches)
   expect(writer.buffer.readInt32BE()).toBe(Buffer.concat(batches).length)
-  expect(writer.shared).toEqual([{ at: 4, bytes: Buffer.concat(batches) }])
+  expect(writer.shared.map(({ at, bytes }) => [at, Buffer.concat(batches).equals(bytes)])).toEqual([[4, true]])
 })
 
 it("keeps the order of large pieces and of the small ones between them", () => {

@@ -3,6 +3,7 @@
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { unsignedVarintSizeBytes, writeUnsignedVarint } from "@effectmq/bytes/Varint"
+import { takeLent } from "@effectmq/storage/batches/FrameMemory"
 
 /** From this size on batches are not copied into an answer. */
 const sharedBytesMin = 16 * 1024
@@ -13,6 +14,8 @@ const joinedBytesMin = 512
 export interface SharedBytes {
   readonly at: number
   readonly bytes: Uint8Array
+  /** The writer has copied them into lent memory, which may be given back once they are sent. */
+  readonly isLent?: true
 }
 
 /** Stands for an array whose elements were written beforehand, in the version of the message. */
@@ -38,9 +41,9 @@ const joinAdjacent = (pieces: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Arr
   return joined
 }
 
-/** `Buffer.concat` takes several times as long for each small piece. */
+/** `Buffer.concat` takes several times as long for each small piece, and a new buffer for each answer causes full garbage collections. */
 const copyTogether = (pieces: ReadonlyArray<Uint8Array>, length: number): Buffer => {
-  const whole = Buffer.allocUnsafeSlow(length)
+  const whole = takeLent(length) ?? Buffer.allocUnsafe(length)
   let at = 0
   for (const piece of pieces) {
     whole.set(piece, at)
@@ -93,7 +96,7 @@ export class WireWriter extends ByteWriter {
         continue
       }
       this.smallPieces(joined.slice(firstSmall, at), smallBytes)
-      this.share(bytes)
+      this.share({ at: this.position, bytes })
       firstSmall = at + 1
       smallBytes = 0
     }
@@ -102,13 +105,13 @@ export class WireWriter extends ByteWriter {
 
   /** Many are copied once, into a buffer of their own. This writer's buffer would be copied each time it grows, and again when it is sent. */
   private smallPieces(pieces: ReadonlyArray<Uint8Array>, length: number): void {
-    if (length >= sharedBytesMin) this.share(copyTogether(pieces, length))
+    if (length >= sharedBytesMin) this.share({ at: this.position, bytes: copyTogether(pieces, length), isLent: true })
     else for (const bytes of pieces) this.bytes(bytes)
   }
 
-  private share(bytes: Uint8Array): void {
-    this.shared.push({ at: this.position, bytes })
-    this.sharedBytes += bytes.length
+  private share(shared: SharedBytes): void {
+    this.shared.push(shared)
+    this.sharedBytes += shared.bytes.length
   }
 
   /** Returns all that is written, in its order, and empties the writer. */

@@ -1,6 +1,7 @@
 /**
  * Encodes a response and writes it to its connection. It counts in the memory budget until it is sent, and its batches are not copied.
  */
+import { giveBack } from "@effectmq/storage/batches/LentBatch"
 import type { ApiTable } from "../codec/ApiTable.js"
 import type { Call } from "../requests/Api.js"
 import type { ServerContext } from "./ServerContext.js"
@@ -34,9 +35,10 @@ export const writeResponse = (
   }
   writer.setUint32(0, sizeBytes - 4)
   let from = 0
-  for (const { at, bytes } of writer.shared) {
+  for (const { at, bytes, isLent } of writer.shared) {
     connection.write(writer.buffer.subarray(from, at))
     connection.writeShared(bytes as Buffer)
+    if (isLent) session.borrowedReads.push(() => giveBack(bytes))
     from = at
   }
   connection.write(writer.buffer.subarray(from, writer.position))
