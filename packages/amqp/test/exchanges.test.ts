@@ -62,9 +62,9 @@ const headersBinding = (destination: string, given: Readonly<Record<string, Fiel
 })
 
 describe("exchanges", () => {
-  it("of type headers find each binding whose conditions are met once, also after bindings went", () => {
+  it("of type headers find each binding whose conditions are met once, also after bindings went", async () => {
     const wanted = fc.record({ kind: fc.constantFrom("all", "any", "all-with-x", "any-with-x"), given: fields })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(wanted, { maxLength: 12 }), fc.nat(4), fields, (all, gone, headers) => {
         const matcher = new HeadersMatcher()
         const bindings = all.map(({ given, kind }, at) => headersBinding(String(at), { ...given, "x-match": text(kind) }))
