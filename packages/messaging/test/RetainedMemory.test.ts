@@ -57,7 +57,7 @@ it("keeps nothing of the buffer in which correlation data came", () => {
 
 it("a search finds a topic whose message is replaced during a pause", () => {
   const retained = open(1e8)
-  for (let at = 0; at < 12_000; at++) retained.publish(message(`d/${at}/other`, Buffer.from("x")), undefined)
+  for (let at = 0; at < 12_000; at++) retained.publish(message(`d/${at}/state/other`, Buffer.from("x")), undefined)
   retained.publish(message("d/last/state", Buffer.from("old")), undefined)
   const paused: Array<() => void> = []
   const found: Array<string> = []

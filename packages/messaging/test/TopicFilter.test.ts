@@ -92,6 +92,37 @@ describe("FilterTree", () => {
 })
 
 describe("TopicIndex", () => {
+  it.each(["site/", ""])("visits only the few devices of a fleet below '%s' that have a rare level", (prefix) => {
+    const index = new TopicIndex<string>()
+    const names = new Set<string>()
+    const add = (name: string) => index.set(name, name) ?? names.add(name)
+    const remove = (name: string) => names.delete(name) && index.delete(name)
+    /** Compares the search with a scan of all names, and returns how many nodes it has visited. */
+    const visitsFor = (rest: string): number => {
+      const cursor = index.find(prefix + rest)
+      const steps: Array<string | undefined> = []
+      while (!cursor.done) steps.push(cursor.next(1))
+      const expected = [...names].filter((name) => matchesFilter(prefix + rest, name))
+      expect(steps.filter((name) => name !== undefined).sort()).toEqual(expected.sort())
+      return steps.length
+    }
+    add(`${prefix}$own/alarm`)
+    for (let device = 0; device < 3000; device++) {
+      add(`${prefix}${device}/state`)
+      if (device % 500 === 0) add(`${prefix}${device}/alarm${device % 1000 === 0 ? "" : "/fire"}`)
+    }
+    remove(`${prefix}1000/alarm`)
+    add(`${prefix}7/alarm`)
+    for (const rest of ["+/alarm", "+/alarm/#", "+/alarm/+", "+/unknown"]) expect(visitsFor(rest)).toBeLessThan(30)
+    for (const rest of ["+/state", "+/+", "+/#"]) expect(visitsFor(rest)).toBeGreaterThan(3000)
+    // Too many different levels end the listing.
+    for (let id = 0; id < 100; id++) add(`${prefix}9/request-${id}`)
+    for (const rest of ["+/alarm", "+/request-99"]) expect(visitsFor(rest)).toBeGreaterThan(3000)
+    for (const name of [...names]) remove(name)
+    add(`${prefix}1/alarm`)
+    expect(visitsFor("+/alarm")).toBeLessThan(30)
+  })
+
   it("finds what a scan of all names finds, also after removals", async () => {
     const operation = fc.record({ add: fc.boolean(), topic: topicOf })
     await fc.assert(

@@ -18,6 +18,11 @@ export class LevelNode<Child extends LevelNode<Child>> {
     return this.children !== undefined
   }
 
+  get childCount(): number {
+    const { children } = this
+    return children instanceof Children ? children.size : children === undefined ? 0 : 1
+  }
+
   get hasMap(): boolean {
     return this.children instanceof Children
   }

@@ -3,10 +3,13 @@
  * `FilterTree`.
  */
 import { LevelNode } from "./LevelNode.js"
+import { indexedChildrenMin, RareLevels } from "./RareLevels.js"
 
 class Node<V> extends LevelNode<Node<V>> {
   value: V | undefined = undefined
 }
+
+type RareLevelsByNode<V> = Map<Node<V>, RareLevels<Node<V>>>
 
 /** Checked on Node 26: a node with its level and its share of its parent's map, and a map with few entries. */
 const nodeBytes = 96
@@ -18,6 +21,7 @@ const sharedLengthMax = 12
 export class TopicIndex<V> {
   private readonly root = new Node<V>("")
   private count = 0
+  private readonly rareLevels: RareLevelsByNode<V> = new Map()
   /** By depth, the latest short level that got a node. */
   private readonly latestLevels: Array<string> = []
   /** An estimate of the memory of the tree, without its values. */
@@ -39,6 +43,7 @@ export class TopicIndex<V> {
   /** Answers the value there was. */
   set(topic: string, value: V): V | undefined {
     let node = this.root
+    let parent: Node<V> | undefined
     let depth = 0
     for (const level of topic.split("/")) {
       let child = node.child(level)
@@ -46,7 +51,10 @@ export class TopicIndex<V> {
         child = new Node<V>(this.shared(level, depth))
         this.memoryBytes += nodeBytes + (node.hasChildren && !node.hasMap ? mapBytes : 0)
         node.add(child)
+        if (parent !== undefined) this.rareLevels.get(parent)?.add(node, level)
+        if (node.childCount === indexedChildrenMin && !this.rareLevels.has(node)) this.rareLevels.set(node, new RareLevels(node))
       }
+      parent = node
       node = child
       depth++
     }
@@ -84,6 +92,8 @@ export class TopicIndex<V> {
       const parent = path[index - 1] as Node<V>
       const { hasMap } = parent
       parent.remove(node)
+      if (index > 1) this.rareLevels.get(path[index - 2] as Node<V>)?.remove(parent, node.level)
+      if (!parent.hasChildren) this.rareLevels.delete(parent)
       this.memoryBytes -= nodeBytes + (hasMap && !parent.hasMap ? mapBytes : 0)
     }
     return before
@@ -91,12 +101,12 @@ export class TopicIndex<V> {
 
   /** Finds the values of the names that the filter matches, piece by piece. */
   find(filter: string): TopicCursor<V> {
-    return new TopicCursor(this.root, filter.split("/"))
+    return new TopicCursor(this.root, this.rareLevels, filter.split("/"))
   }
 
   /** Finds every value, in no order, piece by piece. */
   all(): TopicCursor<V> {
-    return new TopicCursor(this.root, undefined)
+    return new TopicCursor(this.root, this.rareLevels, undefined)
   }
 }
 
@@ -114,13 +124,14 @@ export class TopicCursor<V> {
 
   constructor(
     root: Node<V>,
+    private readonly rareLevels: RareLevelsByNode<V>,
     /** undefined: everything. */
     private readonly levels: ReadonlyArray<string> | undefined
   ) {
     const first = levels?.[0]
     if (first === "+" || first === "#") {
       // A wildcard in the first level does not match names that begin with $ [MQTT-4.7.2-1].
-      this.push(withoutSystem(root), first === "#" ? everything : 1)
+      this.push(withoutSystem(this.childrenFor(root, levels?.[1])), first === "#" ? everything : 1)
     } else {
       this.push([root][Symbol.iterator](), levels === undefined ? everything : 0)
     }
@@ -158,7 +169,7 @@ export class TopicCursor<V> {
         // `a/#` matches `a` too [MQTT5 4.7.1.2].
         if (level === "#") break
         if (level === "+") {
-          if (node.hasChildren) this.push(node.all(), index + 1)
+          if (node.hasChildren) this.push(this.childrenFor(node, levels[index + 1]), index + 1)
           return undefined
         }
         const child = node.child(level)
@@ -170,12 +181,18 @@ export class TopicCursor<V> {
     return node.value
   }
 
+  /** The children that may match a wildcard, if `next` is the level that follows it in the filter. */
+  private childrenFor(node: Node<V>, next: string | undefined): IterableIterator<Node<V>> {
+    const isNamed = next !== undefined && next !== "+" && next !== "#"
+    return (isNamed ? this.rareLevels.get(node)?.childrenWith(next) : undefined) ?? node.all()
+  }
+
   private push(nodes: Iterator<Node<V>>, place: number): void {
     this.nodes.push(nodes)
     this.places.push(place)
   }
 }
 
-function* withoutSystem<V>(root: Node<V>): Generator<Node<V>> {
-  for (const child of root.all()) if (child.level.charCodeAt(0) !== 0x24) yield child
+function* withoutSystem<V>(children: Iterable<Node<V>>): Generator<Node<V>> {
+  for (const child of children) if (child.level.charCodeAt(0) !== 0x24) yield child
 }
