@@ -73,7 +73,9 @@ describe("exchanges", () => {
         const expected = all.flatMap(({ given, kind }, at) => {
           const results = Object.entries(given)
             .filter(([name]) => kind.endsWith("-with-x") || !name.startsWith("x-"))
-            .map(([name, value]) => name in headers && (value.type === "V" || sameField(headers[name], value)))
+            .map(([name, value]) =>
+              Object.entries(headers).some(([other, field]) => other === name && (value.type === "V" || sameField(field, value)))
+            )
           return at >= gone && (kind.startsWith("any") ? results.some(Boolean) : results.every(Boolean)) ? [String(at)] : []
         })
         expect(matched(matcher, "", tableOf(headers))).toEqual(expected.sort())
