@@ -2,6 +2,7 @@ import { DueQueue } from "@effectmq/messaging/collections/DueQueue"
 import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
 import type { Subscriber, Subscription } from "@effectmq/messaging/subscribers/Subscriber"
+import { cachedBytes, emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 
@@ -92,6 +93,18 @@ describe("RouteTable", () => {
     expect(others).toEqual([])
     expect(match).toMatchObject({ qos: 2, noLocal: false })
     expect([...(match?.subscriptionIds ?? [])].sort()).toEqual([7, 9])
+  })
+
+  it("counts the filters that a shared route lists, even if they belong to one subscriber", () => {
+    const [table, one] = [new RouteTable(1), subscriber("one")]
+    const [levelCount, filterCount] = [10, 2 ** 10]
+    for (let bits = 0; bits < filterCount; bits++) {
+      const levels = Array.from({ length: levelCount }, (_, level) => ((bits >> level) & 1 ? "+" : "a"))
+      table.subscribe(one, subscription(`${levels.join("/")}/#`))
+    }
+    emptyCaches()
+    expect(table.route("a/".repeat(levelCount)).direct).toHaveLength(1)
+    expect(cachedBytes()).toBeGreaterThan(8 * filterCount)
   })
 })
 

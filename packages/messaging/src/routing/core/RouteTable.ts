@@ -51,7 +51,11 @@ interface CommonRoute {
 }
 
 const cacheLimits = { bytesMax: 256 * 1024 * 1024, entriesMax: 65_536 }
-const matchBytes = 80
+/** Estimates of a route with its lists and its place in a cache, of a match, and of a place in a list. */
+const [routeBytes, matchBytes, referenceBytes] = [256, 80, 8]
+
+const sizeOf = ({ direct, groups, streams }: Route): number =>
+  routeBytes + matchBytes * direct.length + referenceBytes * (groups.length + streams.length)
 
 export class RouteTable {
   private readonly filters = new KeyFilterTree<Entry>()
@@ -316,7 +320,7 @@ export class RouteTable {
     const route =
       peers === undefined ? local : { ...local, peers, received: undefined, version: this.versions.of(bucket), bucket }
     // A route with a crowd is quickly found again, and in the cache it would keep an old snapshot alive.
-    if (route.crowd === undefined) this.routes.set(topic, route, topic.length + matchBytes * route.direct.length)
+    if (route.crowd === undefined) this.routes.set(topic, route, topic.length + sizeOf(route))
     return route
   }
 
@@ -395,7 +399,7 @@ export class RouteTable {
     const entries = this.matched.filter((entry) => entry !== undefined)
     const route = this.compute(topic, entries)
     if (mayShare && route.crowd === undefined)
-      this.commonRoutes.set(entries.at(-1), { entries, route }, matchBytes * route.direct.length)
+      this.commonRoutes.set(entries.at(-1), { entries, route }, referenceBytes * entries.length + sizeOf(route))
     timer?.found(timer.nowMs() - startMs)
     return route
   }
