@@ -183,15 +183,16 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
         const heldKey = numbered && `${batchId}/${crc32c(records)}`
         if (heldKey !== undefined && heldBatches.has(heldKey)) return undefined
         const nowMs = systemTime.nowMs()
-        const hold = ({ delayMs, draft }: Delay) => {
+        const place = placeOf(topic, partition)
+        const callOf = ({ delayMs, draft }: Delay) => {
           const headers = draft.headers.filter(({ name }) => name !== delayHeader)
           // A retry must have the same bytes, which are part of the source id. The record gets a new timestamp when it is due.
           const record = packRecord({ timestampMs: batchBaseTimestampMs(batch), key: draft.key, value: draft.payload, headers })
           const id = `${batchId}/${draft.offsetDelta}`
-          return held.hold({ ...placeOf(topic, partition), id, record, dueMs: nowMs + delayMs, user: user ?? "", owner })
+          return { id, record, dueMs: nowMs + delayMs, user: user ?? "", owner, ...place }
         }
         for (let at = 0; at < delays.length; at += runRecordsMax) {
-          yield* Effect.forEach(delays.slice(at, at + runRecordsMax), hold, { concurrency: "unbounded", discard: true })
+          yield* held.holdAll(delays.slice(at, at + runRecordsMax).map(callOf))
         }
         if (heldKey !== undefined && heldBatches.add(heldKey).size > heldBatchesMax)
           heldBatches.delete(heldBatches.keys().next().value as string)

@@ -15,7 +15,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
   type AnswerOf,
@@ -104,8 +104,23 @@ const limitsOf = ({ rules }: HeldPorts, { of }: Budget) => ({
   bytesMax: of.heldRecords.capped(rules.heldBytesMax())
 })
 
+/** The records of one batch have the same target. */
+let latestTarget: { readonly text: string; readonly target: HeldTarget } | undefined
+
 /** The target is stored in place of the delayed message's topic. The payload is the packed record. */
-const targetOf = ({ topic }: Message): HeldTarget => parseChecked(HeldTarget, topic)
+const targetOf = ({ topic: text }: Message): HeldTarget => {
+  if (latestTarget?.text !== text) latestTarget = { text, target: parseChecked(HeldTarget, text) }
+  return latestTarget.target
+}
+
+const sourceIdOfHeld = ({ origin = "", payload }: Message) => sourceIdOf("held", origin, crc32c(payload))
+const stamped = (record: LogRecord): LogRecord => ({ ...record, timestampMs: systemTime.nowMs() })
+const tryAgain = ({ message }: { readonly message: string }): StorageError => definiteError({ reason: "io", message })
+
+interface DueRecord {
+  readonly message: Message
+  readonly acknowledger: Acknowledger
+}
 
 export class HeldRecords {
   /** Of those that have a producer, by id. */
@@ -114,7 +129,11 @@ export class HeldRecords {
   private readonly leaving = new Set<string>()
   /** Each opens when the commit or rollback of its record has ended, with or without success. */
   private readonly resolutionsById = new Map<string, Latch.Latch>()
-  private readonly inTurn = inTurns(appendingMax)
+  /** Records that are due, and whose appends have not begun. `Delayed` limits their memory. */
+  private readonly due: Array<DueRecord> = []
+  private willAppendDue = false
+  private appendingCount = 0
+  private isStopped = false
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
   private readonly commits = new FairQueue({ runningMax: () => (this.committing.isFull ? 0 : Number.POSITIVE_INFINITY) })
   private readonly committing: Allowance
@@ -147,6 +166,7 @@ export class HeldRecords {
       delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
+          held.isStopped = true
           delayed.stop()
           delayed.flush()
         })
@@ -156,28 +176,43 @@ export class HeldRecords {
   }
 
   hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
+    return this.holdAll([call])
+  }
+
+  /** There must be at least one call. It fails at the first refusal, and the records before that one may stay. */
+  holdAll(calls: ReadonlyArray<CallOf<"Hold">>): Effect.Effect<void, ConsumerRefused> {
     return awaitCallback((resume) => {
-      const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
-      if (call.isNew === true && this.delayed.isAtReserve) return resume(Effect.fail(unavailable(reserveReached)))
-      const target: HeldTarget = { topic, topicId, partition, producer, owner }
-      const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
-      const nowMs = systemTime.nowMs()
-      const message = new Message(JSON.stringify(target), bytes, 0, bytes.length, 1, false, undefined, nowMs, 0, "", id)
-      const acknowledged: Acknowledger["acknowledged"] = (_, error) => {
-        if (error?.reason === "too-large")
-          return resume(Effect.fail(new ConsumerRefused({ reason: "full", message: error.message, isTooLarge: true })))
-        if (error !== undefined) return resume(Effect.fail(unavailable(error)))
-        this.expect(delayedPrefix + id, target, nowMs)
-        resume(Effect.void)
+      let [openCount, hasFailed] = [calls.length, false]
+      const done = (refusal?: ConsumerRefused) => {
+        if (hasFailed) return
+        hasFailed = refusal !== undefined
+        if (refusal !== undefined) resume(Effect.fail(refusal))
+        else if (--openCount === 0) resume(Effect.void)
       }
       this.delayed.limits = limitsOf(this.ports, this.budget)
-      if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
-        const limit = this.delayed.count >= this.delayed.limits.countMax ? "countMax" : "bytesMax"
-        const setting = this.ports.rules.heldSettings?.[limit]
-        const advice = setting === undefined ? "" : `: see ${setting}`
-        resume(Effect.fail(refused("full", `too many messages are waiting${advice}`)))
-      }
+      for (let at = 0; at < calls.length && !hasFailed; at++) this.schedule(calls[at], done)
     })
+  }
+
+  private schedule(call: CallOf<"Hold">, done: (refusal?: ConsumerRefused) => void): void {
+    const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
+    if (call.isNew === true && this.delayed.isAtReserve) return done(unavailable(reserveReached))
+    const target: HeldTarget = { topic, topicId, partition, producer, owner }
+    const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
+    const nowMs = systemTime.nowMs()
+    const message = new Message(JSON.stringify(target), bytes, 0, bytes.length, 1, false, undefined, nowMs, 0, "", id)
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => {
+      if (error?.reason === "too-large")
+        return done(new ConsumerRefused({ reason: "full", message: error.message, isTooLarge: true }))
+      if (error !== undefined) return done(unavailable(error))
+      this.expect(delayedPrefix + id, target, nowMs)
+      done()
+    }
+    if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
+      const limit = this.delayed.count >= this.delayed.limits.countMax ? "countMax" : "bytesMax"
+      const setting = this.ports.rules.heldSettings?.[limit]
+      done(refused("full", `too many messages are waiting${setting === undefined ? "" : `: see ${setting}`}`))
+    }
   }
 
   /** A producer that has reconnected may repeat a commit that is still under way. It gets its answer once that has ended. */
@@ -272,17 +307,63 @@ export class HeldRecords {
 
   private fire(message: Message, acknowledger: Acknowledger): void {
     const id = message.origin ?? ""
-    const done = (error?: StorageError) => acknowledger.acknowledged(0, error, 0, -1, -1)
-    const again = ({ message }: { readonly message: string }) => done(definiteError({ reason: "io", message }))
-    if (this.leaving.has(id)) return again({ message: "it is being resolved" })
+    if (this.leaving.has(id)) return acknowledger.acknowledged(0, tryAgain({ message: "it is being resolved" }), 0, -1, -1)
     if (!this.checks.delete(id)) {
-      const appended = Effect.andThen(this.confirmOwnership(), this.append(message))
-      const onSuccess = (isAllowed: boolean) => done(isAllowed ? undefined : blockedByAcl)
-      return this.ports.run(Effect.match(this.leave(id, this.inTurn(appended)), { onFailure: again, onSuccess }))
+      this.leaving.add(id)
+      this.due.push({ message, acknowledger })
+      return this.appendDueSoon()
     }
     const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
     this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, topic: targetOf(message).topic }))
-    done()
+    acknowledger.acknowledged(0, undefined, 0, -1, -1)
+  }
+
+  private appendDueSoon(): void {
+    if (this.willAppendDue || this.due.length === 0) return
+    this.willAppendDue = true
+    systemTime.afterTick(this.appendDue)
+  }
+
+  /** The records that have fallen due together share one proof of ownership, and one fiber. */
+  private readonly appendDue = (): void => {
+    this.willAppendDue = false
+    const records = this.due.splice(0, appendingMax - this.appendingCount)
+    if (this.isStopped || records.length === 0) return
+    this.appendingCount += records.length
+    const onFailure = (refusal: ConsumerRefused) => {
+      for (const record of records) this.endAppend(record, tryAgain(refusal))
+    }
+    const onSuccess = () => {
+      for (const record of records) this.beginAppend(record)
+    }
+    this.ports.run(Effect.match(this.confirmOwnership(), { onFailure, onSuccess }))
+  }
+
+  private beginAppend(due: DueRecord): void {
+    const { message } = due
+    const { owner, partition, topic: name, topicId } = targetOf(message)
+    const topic = topicWithId(this.ports.metadata.image(), this.tenant, name, topicId)
+    const record = unpackRecord(message.payload)
+    if (topic !== undefined && !this.isDenied(topic, owner, record)) {
+      const done = (error: StorageError | undefined) => this.endAppend(due, error && tryAgain(unavailable(error)))
+      return this.ports.writers.append(topic, partition, [stamped(record)], done, sourceIdOfHeld(message))
+    }
+    // Only a record that seems to have no destination may have to wait for newer metadata.
+    const onFailure = (refusal: ConsumerRefused) => this.endAppend(due, tryAgain(refusal))
+    const onSuccess = (isAllowed: boolean) => this.endAppend(due, isAllowed ? undefined : blockedByAcl)
+    this.ports.run(Effect.match(this.append(message), { onFailure, onSuccess }))
+  }
+
+  private endAppend({ acknowledger, message }: DueRecord, error: StorageError | undefined): void {
+    this.appendingCount--
+    this.leaving.delete(message.origin ?? "")
+    if (this.isStopped) return
+    acknowledger.acknowledged(0, error, 0, -1, -1)
+    this.appendDueSoon()
+  }
+
+  private isDenied(topic: Topic, owner: RecordOwner | undefined, record: LogRecord): boolean {
+    return owner !== undefined && this.ports.rules.mayWrite?.(topic, owner, record) === false
   }
 
   private confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
@@ -292,20 +373,18 @@ export class HeldRecords {
   /** Returns false if the ACL forbids the topic to the record's owner. The record of a deleted topic goes with its topic. */
   private append(message: Message): Effect.Effect<boolean, ConsumerRefused> {
     return Effect.gen({ self: this }, function* () {
-      const { metadata, rules, writers } = this.ports
+      const { metadata, writers } = this.ports
       const { owner, partition, topic: name, topicId } = targetOf(message)
       const record = unpackRecord(message.payload)
-      const isDenied = (topic: Topic) => owner !== undefined && rules.mayWrite?.(topic, owner, record) === false
       let topic = topicWithId(metadata.image(), this.tenant, name, topicId)
-      if (topic === undefined || isDenied(topic)) {
+      if (topic === undefined || this.isDenied(topic, owner, record)) {
         if (topic !== undefined && this.delayed.blockedBy(message.origin ?? "") !== undefined) return false
         // Old metadata would make a new topic look deleted, and a new user or right look revoked.
         topic = topicWithId(yield* metadata.sync, this.tenant, name, topicId)
         if (topic === undefined) return true
-        if (isDenied(topic)) return false
+        if (this.isDenied(topic, owner, record)) return false
       }
-      const sourceId = sourceIdOf("held", message.origin ?? "", crc32c(message.payload))
-      yield* writers.appendOne(topic, partition, { ...record, timestampMs: systemTime.nowMs() }, sourceId)
+      yield* writers.appendOne(topic, partition, stamped(record), sourceIdOfHeld(message))
       return true
     }).pipe(Effect.mapError(unavailable))
   }
