@@ -16,3 +16,20 @@ it.each([
   for (let at = 50_000; at < body.length; at += 50_000) read(body.subarray(at, at + 50_000))
   expect(received).toEqual([true])
 })
+
+it.each([true, false])("absorbs only the middle of a request, from a buffer that is reused. Memory is short: %s", (isShort) => {
+  const body = Buffer.from(Array.from({ length: 100_000 }, (_, at) => at % 251))
+  const request = Buffer.concat([Buffer.alloc(4), body])
+  request.writeInt32BE(body.length)
+  const input = Buffer.concat([request, request])
+  const frames = new RequestFrames({ take: () => true, give: () => {}, canSpare: () => !isShort }, () => true)
+  const [shared, received] = [Buffer.alloc(request.length / 4), new Array<boolean>()]
+  let absorbedCount = 0
+  for (let at = 0; at < input.length; at += 9091) {
+    const length = input.copy(shared, 0, at, at + 9091)
+    if (frames.absorb(shared, length)) absorbedCount++
+    else frames.read(Buffer.from(shared.subarray(0, length)), (frame) => received.push(frame.equals(body)))
+  }
+  expect(received).toEqual([true, true])
+  expect(absorbedCount).toBeGreaterThan(10)
+})

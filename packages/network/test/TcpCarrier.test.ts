@@ -37,6 +37,34 @@ it.live.each(carriers)("$name never changes a chunk that it has handed over", (h
   }).pipe(Effect.provide(harness.layer()))
 )
 
+it.live.each(carriers)("$name keeps the order of the bytes that a handler absorbs, also across pauses and yields", (harness) =>
+  Effect.gen(function* () {
+    const parts: Array<Buffer> = []
+    let [offerCount, receivedBytes] = [0, 0]
+    const take = (bytes: Buffer) => (receivedBytes += parts[parts.push(bytes) - 1].length)
+    const { acceptor, peers } = makePeers((peer) => {
+      const { connection } = peer
+      connection.established()
+      const absorb = (shared: Buffer, length: number) =>
+        ++offerCount % 3 !== 0 && take(Buffer.from(shared.subarray(0, length))) > 0
+      Object.assign(peer, { absorb })
+      peer.onChunk = (chunk) => {
+        take(chunk)
+        if (offerCount % 2 === 0) return connection.budget.yield(() => {})
+        connection.pause(1)
+        setImmediate(() => connection.resume(1))
+      }
+    })
+    const client = yield* (yield* harness.start({}, acceptor)).connect
+    const sent = Buffer.alloc(2_000_000, "a period of 23 letters.")
+    client.write(sent)
+    yield* until("received", () => receivedBytes >= sent.length)
+    const connection = peers[0].connection as StreamConnection
+    expect([Buffer.concat(parts).equals(sent), connection.receivedBytes]).toEqual([true, sent.length])
+    expect(offerCount > 0).toBe(!(connection.socket instanceof Socket))
+  }).pipe(Effect.provide(harness.layer()))
+)
+
 for (const size of [100, 300_000])
   it.live.each(carriers)(`$name hands over ${size} bytes that arrive during pauses before the peer's end`, (harness) =>
     Effect.gen(function* () {

@@ -76,6 +76,13 @@ export class RequestFrames {
     }
   }
 
+  /** Copies the first `length` bytes only if they fit into the buffer of the unfinished request, and do not finish it. */
+  absorb(bytes: Buffer, length: number): boolean {
+    if (this.frame === undefined || this.filled + length >= this.frame.length) return false
+    this.filled += bytes.copy(this.frame, this.filled, 0, length)
+    return true
+  }
+
   private frameFor(arrivedBytes: number): Buffer {
     const { frame } = this
     if (frame !== undefined && frame.length >= arrivedBytes) return frame

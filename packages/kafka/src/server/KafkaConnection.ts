@@ -106,6 +106,10 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.isBacklogOver(waitingMax)) this.connection.pause(pausedForRequests)
   }
 
+  absorb(shared: Buffer, length: number): boolean {
+    return this.frames.absorb(shared, length)
+  }
+
   onDrain(): void {
     this.connection.resume(pausedForAnswers)
     this.advance()

@@ -141,6 +141,11 @@ export interface Connection {
 export interface ConnectionHandler {
   /** A received chunk; owned by the handler from now on (slices of it may be kept). */
   onData(chunk: Buffer): void
+  /**
+   * Saves a copy in the middle of a long packet. The handler may copy the first `length` bytes of `shared`, which is reused afterwards, and
+   * must do nothing else. If it returns false, the same bytes come by `onData`.
+   */
+  absorb?(shared: Buffer, length: number): boolean
   /** `bufferedBytes` fell below the low-water mark after having been above the high-water mark. */
   onDrain(): void
   /**

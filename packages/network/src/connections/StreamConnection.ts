@@ -175,13 +175,26 @@ export class StreamConnection extends ConnectionOutput implements Connection {
 
   /** Called by the carrier with each chunk. */
   onReceived(chunk: Buffer): void {
-    this.hear()
-    this.home.noteReceived(this, chunk.length)
-    this.receivedBytes += chunk.length
-    if (this.pauseBits === 0) this.hasEarlyChunk = false
+    this.noteReceived(chunk.length)
     const { input, isCrowded } = this.home
     if ((isCrowded || !input.isEmpty) && this.state === open && input.keeps(this, chunk)) return
     this.runHandler(chunk)
+  }
+
+  /** Lets the handler copy bytes from the carrier's own memory, unless earlier chunks may be waiting or these would have to wait. */
+  absorb(shared: Buffer, length: number): boolean {
+    const { input, isCrowded } = this.home
+    if (this.state !== open || !this.isEstablished || isCrowded || !input.isEmpty || this.usedBudget?.yields) return false
+    if (this.handler.absorb?.(shared, length) !== true) return false
+    this.noteReceived(length)
+    return true
+  }
+
+  private noteReceived(length: number): void {
+    this.hear()
+    this.home.noteReceived(this, length)
+    this.receivedBytes += length
+    if (this.pauseBits === 0) this.hasEarlyChunk = false
   }
 
   takeFromLine(chunk: Buffer): void {

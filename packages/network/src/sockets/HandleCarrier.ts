@@ -52,6 +52,10 @@ class CarriedHandle implements HandleOwner {
     if (!this.has(closing) && !this.site.handles.setReading(this.handle, isReading)) this.onFailed()
   }
 
+  absorb(shared: Buffer, length: number): boolean {
+    return this.held === undefined && !this.has(paused) && this.connection.absorb(shared, length)
+  }
+
   onRead(chunk: Buffer): void {
     const { connection, held } = this
     if (held === undefined && !this.has(paused) && connection.home.hasTurn(connection)) {

@@ -11,6 +11,8 @@ import { copyBytes } from "@effectmq/bytes/CopyBytes"
 
 /** None of these is called from within a method of `TcpHandles`. */
 export interface HandleOwner {
+  /** Is offered a long read in the shared buffer, before `onRead`. Returns whether it has copied the first `length` bytes itself. */
+  absorb?(shared: Buffer, length: number): boolean
   onRead(chunk: Buffer): void
   onReadEnd(): void
   /** A pending write is complete. */
@@ -58,6 +60,9 @@ const endOfFile = -4095
 
 /** Node keeps only the address of this buffer, so it must never be collected. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
+
+/** Shorter reads are cheap to copy twice, so they are not offered to `absorb`. */
+const absorbedBytesMin = 4096
 
 /** An allocation costs more than handling a short packet, so short chunks share one. It is small, because a waiting message keeps it alive. */
 const blockBytes = 512
@@ -111,6 +116,7 @@ export class TcpHandles {
     const { kReadBytesOrError, streamBaseState } = this.binding
     this.onRead = function () {
       const length = streamBaseState[kReadBytesOrError]
+      if (length >= absorbedBytesMin && this.effectmqOwner.absorb?.(readBuffer, length) === true) return
       if (length > 0) this.effectmqOwner.onRead(copyOfRead(length))
       else if (length === endOfFile) this.effectmqOwner.onReadEnd()
       else if (length < 0) this.effectmqOwner.onFailed()
