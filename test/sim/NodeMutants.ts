@@ -206,6 +206,12 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
     from: 7
   },
   {
+    bug: "the checkpoint passes waiting messages whose sessions have not stored them",
+    options: onSessions(({ store }) => ({ store: changed(store, { backlogChanged: () => {} }) })),
+    saidOf: /nothingLost/,
+    from: 49
+  },
+  {
     bug: "a start forgets what was in flight",
     options: onSessions(({ sessionsByClientId }) => ({
       sessionsByClientId: new Map(

@@ -3,9 +3,11 @@ import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import type { Will } from "../src/codec/Packets.js"
 import {
+  decodeBacklogEnds,
   decodeCheckpoint,
   decodeHeader,
   decodeProgress,
+  decodeReleased,
   decodeSubscription,
   decodeWill,
   encodeCheckpoint,
@@ -123,6 +125,20 @@ describe("session records", () => {
     const inflight = progress.inflight.map((one) => ({ ...one, handOut: 0 }))
     expect(decodeProgress(golden("progress-1"))).toEqual({ ...progress, inflight, nextHandOut: 1, replays: [] })
     expect(decodeCheckpoint(golden("checkpoint-1"))).toEqual([1, 2, 3])
+  })
+
+  it("end with these bytes where backlogs are stored", () => {
+    const sources = [
+      { knownEnd: 300, ranges: [2, 3, 200, 210] },
+      { knownEnd: 7, ranges: [] }
+    ]
+    const withBacklog = { ...progress, backlog: { count: 5, sources } }
+    const bytes = Buffer.concat([golden("progress-2"), Buffer.from("00000a02d8040404028a03140e00", "hex")])
+    expect([encodeProgress(withBacklog), decodeProgress(bytes)]).toEqual([bytes, withBacklog])
+    const checkpoint = Buffer.concat([golden("checkpoint-1"), Buffer.from("0003020406", "hex")])
+    expect(encodeCheckpoint([1, 2, 3], [], [1, 2, 3])).toEqual(checkpoint)
+    expect([decodeReleased(checkpoint), decodeBacklogEnds(checkpoint)]).toEqual([[], [1, 2, 3]])
+    expect(decodeBacklogEnds(golden("checkpoint-1"))).toEqual([])
   })
 
   it("of a later version are refused", () => {

@@ -1,7 +1,7 @@
 /**
  * Counts, after a restart, what waits in the log for subscribers: one pass over each source for all of them, a piece at a time, beside other
  * work. The feeds learn from it where their entries are. A subscriber that returns before it is done gets the rest of its backlog as the pass
- * finds it (`CountProgress`), and the pass then does not rest.
+ * finds it (`CountProgress`), and the pass then does not rest. The pass leaves out the part of the log whose backlogs were stored.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../subscribers/Match.js"
@@ -110,7 +110,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
     log.read(source, from, pieceBytesMax, isDense ? everyTopic : stretch.isWaitedFor, countPiece, !isDense, () => stretch.end)
   }
   for (let source = 0; source < log.sourceCount; source++) {
-    const [from, until] = [log.start(source), log.dispatched(source)]
+    const [from, until] = [Math.max(log.start(source), log.counts[source].storedEnd), log.dispatched(source)]
     log.counts[source].begin(from, until)
     const isShort = until - from <= shortLogOffsetsMax && !routes.hasCrowds
     if (isShort || log.counts[source].isAwaited) countFrom(source, from, until)

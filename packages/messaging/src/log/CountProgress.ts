@@ -19,11 +19,14 @@ const spareOffsetsMin = 4096
 export class CountProgress {
   /** All entries before this offset are counted. */
   reached = 0
+  /** The backlogs before this offset were stored with their sessions, so the count begins here. */
+  storedEnd = 0
   /** Where the count ends. It is infinite until the count has begun. */
   until = Number.POSITIVE_INFINITY
   /** The offsets that all feeds together may search beyond their own limits. */
   private spareOffsets = 0
   private isStalled = false
+  private isInterrupted = false
   /** The offsets that each feed has searched since its latest entry. All waiting feeds are in here. */
   private readonly searchedByFollower = new Map<CountFollower, number>()
 
@@ -35,9 +38,19 @@ export class CountProgress {
     return this.reached < this.until
   }
 
+  /** Whether the count has ended without leaving an offset out. */
+  get isComplete(): boolean {
+    return !this.isRunning && !this.isInterrupted
+  }
+
   /** Whether a connected client depends on the count. */
   get isAwaited(): boolean {
     return this.searchedByFollower.size > 0
+  }
+
+  /** Must be called before the count begins, and before the feeds of stored sessions are created. */
+  skipStored(end: number): void {
+    this.reached = this.storedEnd = end
   }
 
   begin(from: number, until: number): void {
@@ -57,6 +70,7 @@ export class CountProgress {
   /** The count has left an offset out, so feeds must read the rest of the log themselves. */
   interrupt(): void {
     this.until = this.reached
+    this.isInterrupted = true
     this.end()
   }
 

@@ -5,7 +5,8 @@
  * Per source the feed is *live* (it has seen everything dispatched; entries come from memory) or *lagging*: it takes part in reading the
  * log again (`LogReplay`) from its position, while it has room. It lags when its queue was full, and when there came something for its
  * reader while that was away; it is live again when it has got the last of that. It skips the gaps between the entries that it has missed
- * (`BacklogGaps`), so catching up costs as much as its own backlog. After a restart, it learns them from the count (`CountProgress`).
+ * (`BacklogGaps`), so catching up costs as much as its own backlog. After a restart, it learns them from its stored `backlog`, and from
+ * the count of the rest of the log (`CountProgress`).
  *
  * Invariants
  * - Entries of one source reach the reader in offset order, each once between `attach` and `detach`.
@@ -16,6 +17,7 @@
 import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { type Gaps, gapOffsetsMin, gapStartAt, offsetAfterGaps } from "./BacklogGaps.js"
+import { type Backlog, RangeList, type Ranges } from "./BacklogRanges.js"
 import type { CountFollower } from "./CountProgress.js"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
@@ -100,6 +102,18 @@ interface Mark {
   readonly positions: ReadonlyArray<number>
 }
 
+/** What a feed keeps of its stored backlog until the count has ended. */
+interface Restored {
+  readonly knownEnds: ReadonlyArray<number>
+  readonly count: number
+  /** The entries after the known ends that were missed since. */
+  laterCount: number
+}
+
+/** The limits of a stored backlog. The progress of a connected reader may be written for each message, so it has fewer ranges. */
+const rangesMax = 16_384
+const attachedRangesMax = 256
+
 /** What `offlineMax` drops goes in so many parts of it: the log need not be held for it until the reader is back. */
 const marksMax = 32
 
@@ -130,7 +144,8 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
   private countedEnds: Array<number | undefined> | undefined = undefined
   /** The count of the backlog covers all that the reader wants. */
   private followsCount = false
-  /** False until the feed was live once: of what it missed before a restart not all may be counted. */
+  private restored: Restored | undefined = undefined
+  /** False until the feed was live once or has restored its count: of what it missed before a restart not all may be counted. */
   private isCounted = false
   /** Oldest of them that the offline limit says to pass over. */
   private skip = 0
@@ -149,10 +164,66 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     this.positions = positions.slice()
     // Nobody knows what lies between.
     this.missedEnds = this.positions.map((_, source) => log.routed(source))
-    for (const [source, { hasBegun, until }] of log.counts.entries()) {
-      // A count that has already begun has not looked for this reader's entries.
-      if (hasBegun && (positions[source] as number) < until) this.raiseCountedEnd(source, until)
+    for (const [source, { hasBegun, storedEnd, until }] of log.counts.entries()) {
+      // The count does not look for this reader's entries before its beginning, or at all if it has already begun.
+      const uncountedEnd = hasBegun ? until : storedEnd
+      if ((positions[source] as number) < uncountedEnd) this.raiseCountedEnd(source, uncountedEnd)
     }
+  }
+
+  /**
+   * For the new feed of a stored session, before the count has begun. The backlog must be known up to the beginning of the count, and its
+   * ranges must begin at the positions.
+   */
+  restore(backlog: Backlog | undefined): void {
+    this.followsCount = true
+    if (backlog === undefined) return
+    const { count, sources } = backlog
+    for (const [source, { ranges }] of sources.entries())
+      for (let at = 2; at < ranges.length; at += 2) this.addGap(source, ranges[at - 1], ranges[at])
+    this.countedEnds = sources.map(({ ranges }) => ranges.at(-1))
+    this.restored = { knownEnds: sources.map(({ knownEnd }) => knownEnd), count, laterCount: 0 }
+    this.isCounted =
+      count > 0 && sources.every(({ knownEnd }, source) => Math.max(knownEnd, this.position(source)) >= this.log.start(source))
+    this.missedCount = count
+  }
+
+  /** The backlog to store, or undefined if nothing waits. Until the count is complete, it ends where the restored one did. */
+  backlog(): Backlog | undefined {
+    if (this.isCurrent) return undefined
+    const { counts, isCounted } = this.log
+    if (isCounted) this.restored = undefined
+    const { restored, waitingCount } = this
+    const countMax = Math.ceil((this.attached ? attachedRangesMax : rangesMax) / counts.length)
+    const sources = counts.map(({ storedEnd }, source) => {
+      // A member of a crowd is offered an entry before the log has dispatched it.
+      const offeredEnd = Math.max(this.log.dispatched(source), this.missedEnds[source], this.position(source))
+      const knownEnd = isCounted ? offeredEnd : (restored?.knownEnds[source] ?? storedEnd)
+      return { knownEnd, ranges: this.ranges(source, countMax, knownEnd) }
+    })
+    if (sources.every(({ ranges }) => ranges.length === 0)) return undefined
+    const restoredCount = restored === undefined ? 0 : Math.min(restored.count, waitingCount - restored.laterCount)
+    return { count: isCounted ? waitingCount : Math.max(0, restoredCount), sources }
+  }
+
+  /** The parts of the log before `end` that may hold entries which the reader has not accepted. */
+  ranges(source: number, countMax: number, end: number): Ranges {
+    const list = new RangeList(countMax, end)
+    for (let index = this.head; index < this.queue.length; index++) {
+      const { entry } = this.queue[index] as Queued<M>
+      if (entry.source === source) list.add(entry.offset, entry.offset + 1)
+    }
+    const [position, missedEnd, gaps] = [this.position(source), this.missedEnds[source], this.gapsBySource?.[source] ?? none]
+    // The count has found nothing for the reader from `countedEnd` to `reached`.
+    const countedEnd = Math.max(position, this.countedEnds?.[source] ?? 0, this.log.start(source))
+    const reached = this.followsCount ? this.log.counts[source].reached : 0
+    if (countedEnd < reached) list.addWithout(position, Math.min(countedEnd, missedEnd), gaps)
+    list.addWithout(countedEnd < reached ? reached : position, missedEnd, gaps)
+    return list.ranges
+  }
+
+  get gapCount(): number {
+    return this.gapsBySource?.reduce((count, gaps) => count + (gaps?.length ?? 0) / 2, 0) ?? 0
   }
 
   get crowdMember(): Subscriber | undefined {
@@ -284,17 +355,24 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
       this.missedEnds[source] = offset + 1
       if (isCountedLater) return
       if (!this.attached) this.dropOldest(entry)
-      this.missedCount++
+      this.addMissed()
     } else if (offset >= (this.positions[source] as number) && !this.take(entry, match)) {
       this.positions[source] = offset
       this.missedEnds[source] = offset + 1
-      this.missedCount++
+      this.addMissed()
     }
   }
 
+  private addMissed(): void {
+    this.missedCount++
+    if (this.restored !== undefined) this.restored.laterCount++
+  }
+
   private count({ offset, source }: LogEntry): void {
+    // A backlog that was stored after the checkpoint has some of the entries that are counted.
+    if (offset < (this.restored?.knownEnds[source] ?? 0)) return
     // A feed that has been attached may have counted the entry itself.
-    if (!this.wasAttached) this.missedCount++
+    if (!this.wasAttached) this.addMissed()
     if (!this.log.counts[source].isRunning) return
     if (this.hasReadCounted(source)) {
       this.moveTo(source, offset)
@@ -387,6 +465,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
 
   /** Next offset to look at: everything before it was accepted by the reader, or is not for it. */
   safePosition(source: number): number {
+    if (!this.attached) this.skipForeign(source)
     // Away, and nothing came by that is for the reader: it need not hold the log.
     const isCaughtUp = this.isLive(source) || (!this.attached && !this.isBehind(source))
     let position = this.positions[source] as number
@@ -399,17 +478,6 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
       }
     }
     return position
-  }
-
-  /** The first range from `offset` on that may hold entries which the reader has not accepted. Returns undefined if there is none. */
-  waitingRange(source: number, offset: number): { readonly start: number; readonly end: number } | undefined {
-    const from = Math.max(offset, this.safePosition(source))
-    // The queued entries lie before the position.
-    if (from < this.positions[source]) return { start: from, end: this.positions[source] }
-    const gaps = this.gapsBySource?.[source] ?? none
-    const start = offsetAfterGaps(gaps, from)
-    const end = Math.min(this.missedEnds[source], gapStartAt(gaps, start + 1))
-    return start < end ? { start, end } : undefined
   }
 
   /** The entry waits, without what its message came in. */

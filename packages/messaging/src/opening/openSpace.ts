@@ -2,6 +2,7 @@
  * Opens the shards of a tenant, replays the stores that are kept in memory, and makes its space from them.
  */
 import { HeapWatch } from "@effectmq/metrics/process/HeapWatch"
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -104,9 +105,10 @@ export const openSpace = (tenant: string, parts: OpeningParts): Effect.Effect<Te
     const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
     const positions = yield* StreamPositions.open(yield* shard("__streams"), time)
     const streams = new Streams(tenant, engines, routes, time, { positions, run }, elsewhere, compressionOf)
+    const checks = { refusesState, isFinalized: () => isFinalized(metadata.image()) }
     const makeSpace = (peersOf?: SpaceParts["peersOf"]) =>
       new TenantSpace(
-        { tenant, routes, log, retained, delayed, streams, groupStore, time, random, pipeline, peersOf, refusesState },
+        { tenant, routes, log, retained, delayed, streams, groupStore, time, random, pipeline, peersOf, ...checks },
         { ...options(), feedQueues }
       )
     const space: TenantSpace = peers && store ? peers.join(store, yield* heardSince(log, store), makeSpace) : makeSpace()

@@ -56,6 +56,7 @@ export interface SpaceParts {
   readonly time: Time
   readonly random: () => number
   readonly refusesState?: (isMovable: boolean) => boolean
+  readonly isFinalized?: () => boolean
   /** Absent if no interceptor is to see the wills of other shard groups' clients. */
   readonly pipeline?: Pipeline | undefined
   /** Absent on a node without a cluster. It is called last in the constructor, and must not publish. */
@@ -92,9 +93,11 @@ export class TenantSpace implements StreamReaders {
   private observer: MessageObserver | undefined = undefined
   private rulesOfPublishes: PublishRules
   private rulesOfRecords: PublishRules
-  /** All feeds share this object, so that `configure` reaches them. */
   /** Whether the tenant must not add state that stays in memory. `isMovable` state would move to another node if this one failed. */
   readonly refusesState: (isMovable: boolean) => boolean
+  /** Whether the upgrade is finished, so that the newest formats may be stored. */
+  readonly isFinalized: () => boolean
+  /** All feeds share this object, so that `configure` reaches them. */
   private readonly feedLimits: FeedLimits
   private readonly path: PublishPath
 
@@ -114,6 +117,7 @@ export class TenantSpace implements StreamReaders {
     this.feedLimits = feedLimitsOf(options)
     this.rulesOfPublishes = new PublishRules(options)
     this.refusesState = parts.refusesState ?? (() => false)
+    this.isFinalized = parts.isFinalized ?? (() => false)
     this.rulesOfRecords = PublishRules.ofRecords(options)
     this.shared = new SharedSubscriptions(this, parts.random)
     this.path = new PublishPath(this, () => this.options.broadcast ?? defaultBroadcastLimits)

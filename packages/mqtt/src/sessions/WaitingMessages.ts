@@ -34,8 +34,8 @@ interface Found {
 }
 
 const pieceBytesMax = 256 * 1024
-/** An estimate that sizes the read of a short range. */
-const entryBytes = 128
+/** The bytes to read for each offset of a short range. If they are too few, the rest of the range takes more reads. */
+const recordBytes = 256
 
 const idsByDelivery = new WeakMap<Delivery, string>()
 let numberedCount = 0
@@ -151,15 +151,15 @@ export class WaitingMessages {
     )
   }
 
-  /** Finds the first `count` waiting messages from the offset on, and keeps no payload. It skips what the feed knows to be for others. */
+  /** Finds the first `count` waiting messages from the offset on, and keeps no payload. It reads only the ranges of the session's backlog. */
   private search(source: number, from: number, count: number): Effect.Effect<Found, StorageError> {
     return Effect.gen({ self: this }, function* () {
-      const { log } = this.session.context.space
+      const { context, outbound } = this.session
+      const { log } = context.space
       const pause = makePause("mqtt.waiting-messages")
       const messages: Found["messages"] = []
       const end = log.dispatched(source)
       let next = Math.max(from, this.positionOf(source))
-      const wants = (topic: string) => this.matchOf(topic) !== undefined
       const take = (entries: ReadonlyArray<LogEntry>, nextOffset: number): void => {
         for (const entry of entries) {
           const summary = entry.offset < end ? this.summaryIfWaiting(entry) : undefined
@@ -169,16 +169,19 @@ export class WaitingMessages {
         }
         next = Math.min(end, Math.max(next + 1, nextOffset))
       }
-      while (next < end && messages.length < count) {
-        const range = this.session.outbound.feed?.waitingRange(source, next)
-        if (range === undefined || range.start >= end) return { messages, next: end }
-        next = range.start
-        const bytesMax = Math.min(pieceBytesMax, (range.end - next) * entryBytes)
-        // A search by key would look far beyond a short range.
-        yield* log.readOnce(source, next, bytesMax, wants, take, bytesMax === pieceBytesMax, () => range.end)
-        yield* pause
+      const ranges = outbound.feed?.ranges(source, Number.POSITIVE_INFINITY, end) ?? []
+      const wants = (topic: string) => this.matchOf(topic) !== undefined
+      for (let at = 0; at < ranges.length && messages.length < count; at += 2) {
+        const rangeEnd = ranges[at + 1]
+        next = Math.max(next, ranges[at])
+        while (next < rangeEnd && messages.length < count) {
+          const bytesMax = Math.min(pieceBytesMax, (rangeEnd - next) * recordBytes)
+          // A search by key would look far beyond a short range.
+          yield* log.readOnce(source, next, bytesMax, wants, take, bytesMax === pieceBytesMax, () => rangeEnd)
+          yield* pause
+        }
       }
-      return { messages, next }
+      return { messages, next: messages.length < count ? Math.max(next, end) : next }
     })
   }
 }

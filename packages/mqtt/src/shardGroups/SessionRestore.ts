@@ -55,10 +55,14 @@ export const restoreSessions = (
     const wanted: Array<Wanted> = []
     const finishers: Array<() => void> = []
     const unwritten: Array<() => void> = []
+    const { backlogs } = store
+    // New messages will take the offsets that the log has lost, so the checkpoint must stop covering them at once.
+    if (!backlogs.open(space.log, space.isFinalized)) store.clearBacklogEnds()
     const rebuild = (clientId: string, loaded: LoadedSession): Session => {
-      const progress = loaded.progress && store.withoutReleased(loaded.progress, space.log)
+      const progress = loaded.progress && backlogs.restored(store.withoutReleased(loaded.progress, space.log), space.log)
       const session = makeSession(context, clientId, loaded, progress)
       registry.restored(session)
+      if (loaded.progress !== undefined && backlogs.isOutdated(loaded.progress)) session.progressMoved()
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
       return session

@@ -45,6 +45,9 @@ export interface WorldOptions {
   readonly mqtt?: Partial<MqttOptions>
   readonly sources?: number
   readonly feedQueueMax?: number
+  readonly offlineMax?: number
+  /** By default, the upgrade is finished. */
+  readonly isFinalized?: () => boolean
   readonly broadcast?: TenantSpaceOptions["broadcast"]
   readonly permissions?: Permissions
   readonly login?: Partial<Login>
@@ -174,6 +177,7 @@ export class MqttWorld {
       {
         tenant: "default",
         refusesState: (isMovable) => budget.refusesState("default", isMovable),
+        isFinalized: this.given.isFinalized ?? (() => true),
         routes,
         log,
         retained: await Effect.runPromise(
@@ -193,7 +197,7 @@ export class MqttWorld {
         sharedStrategy: "round-robin",
         feedQueueMax: this.given.feedQueueMax ?? 100,
         feedQueueBytesMax: 1_000_000,
-        offlineMax: 100_000,
+        offlineMax: this.given.offlineMax ?? 100_000,
         broadcast: this.given.broadcast
       }
     )

@@ -82,6 +82,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   untoldCauseBits = 0
   /** Number of the next message that a shared group gives it at QoS 2. */
   nextHandOut = 1
+  /** The journal knows that the backlog has changed. */
+  isBacklogMarked = false
   readonly outbound: Outbound
   private keptByFilter: SmallMap<Kept> | undefined
   private inboundUses: InboundQos2 | undefined
@@ -133,7 +135,17 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   deliverLogged(entry: LogEntry, match: Match): void {
     if (match.group !== undefined) this.outbound.accept(entry, match)
-    else if (!this.isRevoked(entry.message, match)) this.outbound.feed?.offer(entry, match)
+    else if (!this.isRevoked(entry.message, match)) {
+      const { feed } = this.outbound
+      feed?.offer(entry, match)
+      if (!this.isBacklogMarked && feed?.isCurrent === false) this.markBacklog()
+    }
+  }
+
+  private markBacklog(): void {
+    if (this.isBacklogMarked) return
+    this.isBacklogMarked = true
+    this.context.journal.backlogChanged(this)
   }
 
   /** A match is found at the publish. While the message waits, the client can return and lose the right to that subscription. */
@@ -160,6 +172,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   lost(count: number, reason: "retention" | "offline-max"): void {
     this.drop(reason === "retention" ? "droppedLost" : "droppedOffline", count)
+    // The stored count must not include these messages once the log is trimmed, or the offline limit would drop as many again.
+    if (reason === "offline-max") this.progressMoved()
   }
 
   drop(counter: DropCounter, count = 1, limit?: QueueLimit): void {
@@ -192,6 +206,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   detach(): void {
     this.outbound.detach()
+    // The backlog of a connected client is stored with fewer gaps.
+    if ((this.outbound.feed?.gapCount ?? 0) > 0) this.markBacklog()
     this.context.space.pumpGroups(this.groups ?? [], this)
   }
 
@@ -297,7 +313,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   private makeFeed(positions: ReadonlyArray<number>): void {
-    this.outbound.feed = this.context.space.createFeed(this, positions)
+    const { space } = this.context
+    this.outbound.feed = space.createFeed(this, positions)
+    // A session that is rebuilt during a broadcast is never offered that message.
+    if (positions.some((_, source) => space.log.routed(source) > space.log.dispatched(source))) this.markBacklog()
     if (this.online) this.outbound.feed.attach()
   }
 
@@ -486,8 +505,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.moved = false
     const { outbound, nextHandOut, inboundUses, replaysByText, context } = this
     const cancelled = outbound.cancelled?.stored()
+    const backlog = context.journal.storesBacklogs ? outbound.feed?.backlog() : undefined
     return {
       ...(cancelled && { cancelled }),
+      ...(backlog && { backlog }),
       positions: positionsOf(outbound, context.space.log.sourceCount),
       ...(isOvertaken(outbound, context.space.log) && { isOvertaken: true }),
       nextUse: inboundUses?.nextUse ?? 1,
@@ -515,6 +536,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     const { space } = this.context
     this.nextHandOut = progress?.nextHandOut ?? 1
     if (progress !== undefined && progress.positions.length > 0) this.makeFeed(progress.positions)
+    this.outbound.feed?.restore(progress?.backlog)
     progress?.cancelled?.forEach((offsets, source) => {
       for (const offset of offsets) this.outbound.cancel(source, offset)
     })

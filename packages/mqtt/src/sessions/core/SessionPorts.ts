@@ -63,6 +63,10 @@ export interface SessionJournal<S> {
   progressChanged(session: S): void
   /** May be written within seconds. */
   progressMoved(session: S): void
+  /** Whether progress includes the session's backlog. */
+  readonly storesBacklogs: boolean
+  /** Messages wait that the stored backlog may lack. The journal resets `Session.isBacklogMarked` before it writes them. */
+  backlogChanged(session: S): void
   /** The will is being published, or (undefined) that is over; `done` when that is durable. */
   willChanged(clientId: string, origin: string, will: StoredWill | undefined, done?: () => void): void
   /** Calls back when all that was marked of the client is durable, or could not be written. */

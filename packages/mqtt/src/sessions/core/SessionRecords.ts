@@ -7,24 +7,27 @@
  * | ------------------------ | ----------------------------------------------------------------------------------------- |
  * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will, 4 external, 8 last disconnect, 16 address), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection, [string external identity as JSON], [string `PackedDisconnect`], [string address] |
  * | `f` clientId 0 filter    | u8 version, u8 flags (0-1 QoS, 4 no local, 8 retain as published, 16 has identifier, 32 retained to be sent, 64-128 retain handling), [identifier], count, since of each source, [string filter where it was rewritten] |
- * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention, else 0, [count, cancelled offsets of each source]] |
+ * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention, else 0, [count, cancelled offsets of each source, [backlog]]] |
  * | `w` : origin of a will   | u8 version, will, [u8 flags (1 user, 4 external), [string user], [string external]]: it is being published, or will be if the broker ends |
- * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source] |
+ * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source, [count, backlog end of each source]] |
  *
  * will: u8 flags (0-1 QoS, 4 retain, 8 expiry, 16 properties), string topic, string payload, delaySeconds, [expirySeconds], [properties].
  * properties: u8 flags (1 format given, 2 format is text, 4 content type, 8 response topic, 16 correlation), [strings in that order], count, pairs of strings.
  * inbound use: packetId, use, u8 received.
  * in-flight: packetId, u8 flags (0-1 QoS, 4 retain, 8 released, 16 identifiers, 32 group), source, offset, [string topic if source is -2], [count, identifiers], [string filter, version 2: handOut].
  * replay: string filter, position, until.
+ * backlog: waiting messages, count, and for each source: known end, count, bounds of its ranges, each as the distance from the one before.
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
  * Records that were stored before 0.7.1 lack the optional last part of progress and of the checkpoint.
  * Release 0.10.0 ignores the last disconnect, the address and the cancelled offsets. So messages can be cancelled only once an upgrade is finished.
+ * Backlogs and their ends wait for that too (`StoredBacklogs`).
  */
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import type { Backlog } from "@effectmq/messaging/log/BacklogRanges"
 import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import type { ProtocolVersion, Will } from "../../codec/Packets.js"
 import { retainedSource } from "./outbound/Delivery.js"
@@ -115,6 +118,8 @@ export interface StoredProgress {
   readonly isOvertaken?: boolean
   /** By source, the offsets of the waiting messages that an administrator has cancelled. */
   readonly cancelled?: ReadonlyArray<ReadonlyArray<number>>
+  /** Where the waiting messages are. `StoredBacklogs` says what its absence means. */
+  readonly backlog?: Backlog
 }
 
 export type SessionKey =
@@ -402,6 +407,25 @@ const getDelivery = (reader: ByteReader, layout: number): StoredDelivery => {
   }
 }
 
+const putBacklog = (writer: ByteWriter, { count, sources }: Backlog): void => {
+  writer.varlong(count)
+  writer.unsignedVarint(sources.length)
+  for (const { knownEnd, ranges } of sources) {
+    const distances = ranges.map((bound, at) => (at === 0 ? bound : bound - ranges[at - 1]))
+    writer.varlong(knownEnd)
+    putNumbers(writer, distances)
+  }
+}
+
+const getBacklog = (reader: ByteReader): Backlog => ({
+  count: reader.varlong(),
+  sources: Array.from({ length: reader.unsignedVarint() }, () => {
+    const [knownEnd, ranges] = [reader.varlong(), getNumbers(reader)]
+    for (let at = 1; at < ranges.length; at++) ranges[at] += ranges[at - 1]
+    return { knownEnd, ranges }
+  })
+})
+
 export const encodeProgress = (progress: StoredProgress): Buffer => {
   const writer = begin(progressVersion)
   putNumbers(writer, progress.positions)
@@ -421,12 +445,13 @@ export const encodeProgress = (progress: StoredProgress): Buffer => {
     writer.varlong(position)
     writer.varlong(until)
   }
-  const { cancelled, isOvertaken = false } = progress
+  const { backlog, cancelled = backlog && none, isOvertaken = false } = progress
   if (isOvertaken || cancelled !== undefined) writer.uint8(isOvertaken ? 1 : 0)
   if (cancelled !== undefined) {
     writer.unsignedVarint(cancelled.length)
     for (const offsets of cancelled) putNumbers(writer, offsets)
   }
+  if (backlog !== undefined) putBacklog(writer, backlog)
   return writer.copy()
 }
 
@@ -452,21 +477,32 @@ export const decodeProgress = (value: Uint8Array): StoredProgress => {
   if (reader.remaining === 0) return marked
   const cancelled: Array<Array<number>> = []
   for (let left = reader.unsignedVarint(); left > 0; left--) cancelled.push(getNumbers(reader))
-  return { ...marked, cancelled }
+  return { ...marked, ...(cancelled.length > 0 && { cancelled }), ...(reader.remaining > 0 && { backlog: getBacklog(reader) }) }
 }
 
-export const encodeCheckpoint = (positions: ReadonlyArray<number>, released: ReadonlyArray<number> = []): Buffer => {
+export const encodeCheckpoint = (
+  positions: ReadonlyArray<number>,
+  released: ReadonlyArray<number> = [],
+  backlogEnds: ReadonlyArray<number> = []
+): Buffer => {
   const writer = begin()
   putNumbers(writer, positions)
-  if (released.length > 0) putNumbers(writer, released)
+  if (released.length > 0 || backlogEnds.length > 0) putNumbers(writer, released)
+  if (backlogEnds.length > 0) putNumbers(writer, backlogEnds)
   return writer.copy()
 }
 
 export const decodeCheckpoint = (value: Uint8Array): Array<number> => getNumbers(open(value))
 
-/** By source, the offset before which only overtaken sessions have missed anything. Empty if the checkpoint does not say. */
-export const decodeReleased = (checkpoint: Uint8Array): Array<number> => {
+/** The list with this index, or an empty one if the checkpoint ends before it. */
+const listOf = (checkpoint: Uint8Array, index: number): Array<number> => {
   const reader = open(checkpoint)
-  getNumbers(reader)
+  for (let left = index; left > 0 && reader.remaining > 0; left--) getNumbers(reader)
   return reader.remaining > 0 ? getNumbers(reader) : []
 }
+
+/** By source, the offset before which only overtaken sessions have missed anything. */
+export const decodeReleased = (checkpoint: Uint8Array): Array<number> => listOf(checkpoint, 1)
+
+/** By source, the offset up to which the backlogs of all sessions are stored. */
+export const decodeBacklogEnds = (checkpoint: Uint8Array): Array<number> => listOf(checkpoint, 2)

@@ -1,0 +1,357 @@
+/** After a crash, a session finds its backlog without a pass over the log, and no message is missing from it. */
+import { thresholds } from "@effectmq/runtime/Thresholds"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import * as Effect from "effect/Effect"
+import { afterEach, expect, it } from "vitest"
+import { MqttWorld, type WorldClient, type WorldOptions } from "./support/MqttWorld.js"
+
+const persistent = { clean: false, properties: { sessionExpiryInterval: 100_000 } } as const
+/** A short read returns a few batches of readings beside the message that is wanted. */
+const recordsPerMessageMax = 200
+const reading = "r".repeat(300)
+
+const usual = { ...thresholds }
+afterEach(() => void Object.assign(thresholds, usual))
+
+const numbers = (count: number): Array<string> => Array.from({ length: count }, (_, index) => String(index))
+const shardsOf = (world: MqttWorld, topic: string) => [...world.shards].filter(({ id }) => id.topic === topic)
+const recordsRead = (world: MqttWorld) => shardsOf(world, "__mqtt").reduce((sum, shard) => sum + shard.recordsRead, 0)
+const sessionRecords = (world: MqttWorld) => shardsOf(world, "__sessions").reduce((sum, shard) => sum + shard.endOffset(), 0)
+const queuedCount = (world: MqttWorld, clientId: string) => world.tenant.registry.get(clientId)?.outbound.queuedCount
+
+const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
+
+const until = async (world: MqttWorld, isDone: () => boolean): Promise<void> => {
+  for (let turn = 0; turn < 2000 && !isDone(); turn++) {
+    world.advance(20)
+    world.settle()
+    await nextTurn()
+  }
+  expect(isDone()).toBe(true)
+}
+
+const counted = (world: MqttWorld) => until(world, () => world.tenant.space.log.isCounted)
+
+const save = (world: MqttWorld): void => {
+  world.save()
+  world.settle()
+}
+
+/** The log is trimmed only up to an offset that an earlier trim has released, and that a checkpoint has stored. */
+const trim = async (world: MqttWorld): Promise<void> => {
+  for (let round = 0; round < 3; round++) {
+    save(world)
+    await Effect.runPromise(world.tenant.space.maintain)
+  }
+}
+
+const send = (client: WorldClient, topic: string, payload: string, messageId = 1): void =>
+  client.send({ cmd: "publish", topic, payload, qos: 1, retain: false, dup: false, messageId })
+
+const publish = (world: MqttWorld, topic: string, payloads: ReadonlyArray<string>): void => {
+  const publisher = world.connect("publisher")
+  for (const [index, payload] of payloads.entries()) {
+    send(publisher, topic, payload, index + 1)
+    if (index % 20 === 19) world.settle()
+  }
+  world.settle()
+}
+
+const publishReadings = (world: MqttWorld, count: number) => publish(world, "back-end", Array(count).fill(reading))
+
+/** Sends each command to the device, followed by readings. */
+const publishCommands = (world: MqttWorld, commands: ReadonlyArray<string>, readingCount = 2000): void => {
+  for (const command of commands) {
+    publish(world, "device", [command])
+    publishReadings(world, readingCount)
+  }
+}
+
+/** Each offline session subscribes to its own client id. */
+const start = async (options: WorldOptions = {}, clientIds = ["device", "back-end"]): Promise<MqttWorld> => {
+  const world = await MqttWorld.make({ sources: 1, ...options })
+  for (const clientId of clientIds) {
+    const client = world.connect(clientId, persistent)
+    client.subscribe(clientId, { qos: 1 })
+    client.cut()
+  }
+  return world
+}
+
+/** Acknowledges the messages that the client has received, and returns their payloads. */
+const acknowledge = (client: WorldClient): Array<string> =>
+  client.take().flatMap((packet) => {
+    if (packet.cmd !== "publish") return []
+    client.send({ cmd: "puback", messageId: packet.messageId ?? 0 })
+    return [String(packet.payload)]
+  })
+
+const drain = async (world: MqttWorld, clientId = "device"): Promise<Array<string>> => {
+  const client = world.connect(clientId, persistent)
+  const received: Array<string> = []
+  await until(world, () => {
+    received.push(...acknowledge(client))
+    const outbound = world.tenant.registry.get(clientId)?.outbound
+    return outbound?.feed?.isCurrent === true && outbound.inflightCount === 0
+  })
+  client.cut()
+  return received
+}
+
+it.each([
+  { readingCount: 1000, sessionsAtOnce: 10_000, sources: 1 },
+  { readingCount: 10_000, sessionsAtOnce: 10_000, sources: 1 },
+  { readingCount: 3000, sessionsAtOnce: 0, sources: 1 },
+  { readingCount: 3000, sessionsAtOnce: 10_000, sources: 3 }
+])("a return after a crash reads little more than its commands: %j", async ({ readingCount, sessionsAtOnce, sources }) => {
+  thresholds.sessionsAtOnce = sessionsAtOnce
+  const before = await start({ sources })
+  publishCommands(before, numbers(3), readingCount)
+  save(before)
+  publishCommands(before, ["3"], 100)
+  const world = await before.crash()
+  expect(await drain(world)).toEqual(numbers(4))
+  await counted(world)
+  expect(recordsRead(world)).toBeLessThan(4 * recordsPerMessageMax + 300)
+  expect(queuedCount(world, "back-end")).toBe(3 * readingCount + 100)
+})
+
+it("the backlog stays cheap and is counted once through several crashes, also if they come before the count", async () => {
+  thresholds.sessionsAtOnce = 0
+  let world = await start()
+  for (const command of numbers(4)) {
+    publishCommands(world, [command])
+    world.tenant.registry.get("device")?.progressMoved()
+    save(world)
+    world = await world.crash()
+    if (command === "1") await counted(world)
+  }
+  await counted(world)
+  expect([queuedCount(world, "device"), queuedCount(world, "back-end")]).toEqual([4, 8000])
+  save(world)
+  world = await world.crash()
+  expect(await drain(world)).toEqual(numbers(4))
+  expect(recordsRead(world)).toBeLessThan(4 * recordsPerMessageMax)
+})
+
+it("idle sessions cause no writes, and do not hold the log after a crash", async () => {
+  const before = await start({}, ["back-end", ...numbers(50)])
+  save(before)
+  const written = sessionRecords(before)
+  publishReadings(before, 2000)
+  save(before)
+  // These are the back end's progress and the checkpoint.
+  expect(sessionRecords(before)).toBe(written + 2)
+  publishReadings(before, 10)
+  const world = await before.crash()
+  await counted(world)
+  world.tenant.registry.clear("back-end")
+  await trim(world)
+  expect(world.tenant.space.log.start(0)).toBe(2010)
+  expect(sessionRecords(world)).toBeLessThan(written + 10)
+})
+
+it("a broadcast to many sessions is stored only once the log has grown in proportion", async () => {
+  const world = await start({}, ["back-end"])
+  for (const clientId of numbers(50)) {
+    const client = world.connect(clientId, persistent)
+    client.subscribe("all", { qos: 1 })
+    client.cut()
+  }
+  save(world)
+  const written = sessionRecords(world)
+  publish(world, "all", ["news"])
+  save(world)
+  expect(sessionRecords(world)).toBe(written + 1)
+  publishReadings(world, 1000)
+  save(world)
+  const again = await world.crash()
+  expect([await drain(again, "7"), queuedCount(again, "8")]).toEqual([["news"], 1])
+  expect(recordsRead(again)).toBeLessThan(recordsPerMessageMax)
+})
+
+it("nothing new is stored before the upgrade is finished, and the backlogs of that time are stored afterwards", async () => {
+  let isFinalized = false
+  const before = await start({ isFinalized: () => isFinalized })
+  publishCommands(before, numbers(2))
+  save(before)
+  expect(before.tenant.registry.get("device")?.progress().backlog).toBeUndefined()
+  const upgraded = await before.crash()
+  await counted(upgraded)
+  save(upgraded)
+  expect(upgraded.tenant.store.backlogs.ends).toEqual([])
+  isFinalized = true
+  save(upgraded)
+  // The node that takes over has an older image of the metadata.
+  isFinalized = false
+  const behind = await upgraded.crash()
+  behind.tenant.registry.get("device")?.progressMoved()
+  save(behind)
+  const world = await behind.crash()
+  expect(await drain(world)).toEqual(numbers(2))
+  expect(recordsRead(world)).toBeLessThan(2 * recordsPerMessageMax)
+})
+
+it("the checkpoint does not pass a backlog that could not be written", async () => {
+  const before = await start()
+  publishCommands(before, ["0"], 100)
+  for (const shard of shardsOf(before, "__sessions")) shard.broken = true
+  save(before)
+  for (const shard of shardsOf(before, "__sessions")) shard.broken = false
+  expect(await drain(await before.crash())).toEqual(["0"])
+  publishCommands(before, ["1"], 100)
+  before.advance(1000)
+  save(before)
+  expect(before.tenant.store.backlogs.ends).toEqual([202])
+  expect(await drain(await before.crash())).toEqual(["0", "1"])
+})
+
+it("messages that the offline limit has dropped do not count against it after a crash", async () => {
+  const before = await start({ offlineMax: 10 }, ["device"])
+  publish(before, "device", numbers(10))
+  save(before)
+  publish(before, "device", ["10", "11", "12"])
+  await trim(before)
+  expect(before.tenant.space.log.start(0)).toBe(3)
+  expect(await drain(await before.crash())).toEqual(numbers(13).slice(3))
+})
+
+it("a session learns how many messages of its stored backlog retention has removed", async () => {
+  const before = await start()
+  publishCommands(before, numbers(3), 200)
+  save(before)
+  await Effect.runPromise(before.shard("__mqtt/0").trim(100))
+  const world = await before.crash()
+  expect([await drain(world), world.tenant.counters.droppedLost]).toEqual([["1", "2"], 1])
+})
+
+it("messages that take the offsets of lost records are not skipped", async () => {
+  const before = await start()
+  const emptyLog = before.shard("__mqtt/0").afterCrash(0)
+  publishReadings(before, 200)
+  save(before)
+  before.shard("__mqtt/0").afterCrash = () => emptyLog
+  const world = await before.crash()
+  publishCommands(world, numbers(2), 200)
+  expect(await drain(await world.crash())).toEqual(numbers(2))
+})
+
+it("a session that is rebuilt in the middle of a broadcast stores that message", async () => {
+  thresholds.sessionsAtOnce = 0
+  const before = await start({}, ["back-end"])
+  for (const clientId of ["device", ...numbers(4500)]) {
+    const client = before.connect(clientId, persistent)
+    client.subscribe(clientId === "device" ? "+" : "all", { qos: 1 })
+    client.cut()
+  }
+  const world = await before.crash()
+  const { registry, space } = world.tenant
+  for (const clientId of numbers(4500)) registry.get(clientId)
+  send(world.connect("publisher"), "all", "news")
+  for (let turns = 0; space.log.routed(0) === 0 && turns < 10; turns++) {
+    world.time.endTurn()
+    for (const shard of world.shards) shard.commit()
+  }
+  expect([space.log.dispatched(0), registry.get("device")?.isBacklogMarked]).toEqual([0, true])
+})
+
+it("the list of waiting messages skips the gaps, and a cancelled message stays cancelled", async () => {
+  const before = await start()
+  publishCommands(before, numbers(3))
+  save(before)
+  const world = await before.crash()
+  const waiting = world.tenant.registry.waitingFor("device")
+  if (waiting === undefined) throw new Error("the device has no session")
+  const first = await Effect.runPromise(waiting.list(2))
+  const second = await Effect.runPromise(waiting.list(2, first.next))
+  expect([...first.messages, ...second.messages].map(({ id }) => id)).toEqual(["0-0", "0-2001", "0-4002"])
+  expect(recordsRead(world)).toBeLessThan(4 * recordsPerMessageMax)
+  const cancel = Effect.flatMap(waiting.find("0-2001"), (found) => (found ? waiting.cancel(found) : Effect.die("it is gone")))
+  const fiber = Effect.runFork(cancel)
+  await until(world, () => fiber.pollUnsafe() !== undefined)
+  const again = await world.crash()
+  expect([queuedCount(again, "device"), await drain(again)]).toEqual([2, ["0", "2"]])
+})
+
+/** What a device must get, and what it has got. */
+interface Device {
+  readonly clientId: string
+  client: WorldClient | undefined
+  readonly owed: Set<string>
+  readonly received: Set<string>
+  /** The acknowledged messages of its second subscription, while it has one. */
+  owedByExtra: Array<string> | undefined
+}
+
+it.each(numbers(24).map(Number))("crashes at random lose no message and keep the order (seed %i)", async (seed) => {
+  const random = new SeededRandom(seed)
+  let isFinalized = random.chance(0.7)
+  const devices = numbers(4).map(
+    (clientId): Device => ({ clientId, client: undefined, owed: new Set(), received: new Set(), owedByExtra: undefined })
+  )
+  const options = { sources: random.int(1, 3), feedQueueMax: random.pick([1, 4, 100]), isFinalized: () => isFinalized }
+  let world = await start(options, ["back-end", ...numbers(4)])
+  const connecting = { clean: false, properties: { ...persistent.properties, receiveMaximum: 2 } }
+  let sentCount = 0
+  const receive = ({ client, received }: Device) => {
+    for (const payload of client === undefined ? [] : acknowledge(client)) received.add(payload)
+  }
+  const command = (device: Device) => {
+    const payload = `own ${sentCount++}`
+    publish(world, device.clientId, [payload])
+    device.owed.add(payload)
+  }
+  const broadcast = () => {
+    const payload = `extra ${sentCount++}`
+    publish(world, "extra", [payload])
+    for (const { owedByExtra } of devices) owedByExtra?.push(payload)
+  }
+  const toggleConnection = (device: Device) => {
+    device.client?.cut()
+    device.client = device.client === undefined ? world.connect(device.clientId, connecting) : undefined
+  }
+  const toggleSubscription = (device: Device) => {
+    const { client, owedByExtra } = device
+    if (client === undefined) return
+    if (owedByExtra !== undefined) client.send({ cmd: "unsubscribe", messageId: 9, unsubscriptions: ["extra"] })
+    else client.send({ cmd: "subscribe", messageId: 9, subscriptions: [{ topic: "extra", qos: 1 }] })
+    world.settle()
+    device.owedByExtra = owedByExtra === undefined ? [] : undefined
+  }
+  /** Only some of the writes that are under way become durable. */
+  const crash = async () => {
+    if (random.chance(0.7)) world.save()
+    for (let left = random.int(0, 6); left > 0; left--) {
+      world.time.endTurn()
+      for (const shard of world.shards) if (random.chance(0.6)) shard.commit(1)
+    }
+    for (const device of devices) device.client = undefined
+    thresholds.sessionsAtOnce = random.pick([0, 10_000])
+    world = await world.crash(random.int(0, 1))
+  }
+  const actions: ReadonlyArray<readonly [number, (device: Device) => unknown]> = [
+    [6, command],
+    [2, broadcast],
+    [3, () => publishReadings(world, random.pick([5, 70, 300]))],
+    [2, toggleConnection],
+    [1, toggleSubscription],
+    [3, receive],
+    [2, () => world.save()],
+    [2, () => world.advance(random.pick([2, 600]))],
+    [1, () => Effect.runPromise(world.tenant.space.maintain)],
+    [0.5, () => world.tenant.registry.clear("back-end")],
+    [0.2, () => (isFinalized = true)],
+    [1.5, crash]
+  ]
+  for (let step = 0; step < 200; step++) {
+    await random.weighted(actions)(random.pick(devices))
+    await nextTurn()
+  }
+  await crash()
+  await counted(world)
+  for (const { clientId, owed, owedByExtra = [], received } of devices) {
+    for (const payload of await drain(world, clientId)) received.add(payload)
+    expect([...received].filter((payload) => payload.startsWith("own"))).toEqual([...owed])
+    expect(owedByExtra.filter((payload) => !received.has(payload))).toEqual([])
+  }
+})
