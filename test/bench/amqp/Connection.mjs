@@ -1,12 +1,12 @@
 /**
  * A bare connection with one channel: asks and is answered, then hands every frame to `onFrame(type, bytes, payloadStart, payloadEnd)`.
  */
-import { createConnection } from "node:net"
+import { dial } from "../dial.mjs"
 import * as frames from "./frames.mjs"
 
 export class Connection {
-  static async open(port) {
-    const connection = new Connection(port)
+  static async open(port, isTls = false) {
+    const connection = new Connection(port, isTls)
     await connection.ask(frames.protocolHeader)
     await connection.ask(frames.startOk)
     connection.socket.write(frames.tuneOk)
@@ -20,8 +20,8 @@ export class Connection {
   #rest = Buffer.alloc(0)
   #answers = []
 
-  constructor(port) {
-    this.socket = createConnection({ port, host: "127.0.0.1", noDelay: true })
+  constructor(port, isTls) {
+    this.socket = dial(port, isTls)
     this.socket.on("data", (chunk) => this.#take(chunk))
     this.socket.on("error", () => {})
     this.socket.on("close", () => {

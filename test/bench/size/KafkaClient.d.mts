@@ -33,7 +33,7 @@ interface Run {
 export declare const checked: <Row extends Coded>(rows: ReadonlyArray<Row>) => ReadonlyArray<Row>
 
 export declare class KafkaClient {
-  constructor(run: Run)
+  constructor(run: Run, options?: { readonly tlsPort?: number | undefined })
   call<Name extends keyof Responses>(name: Name, request: object, nodeId?: number, version?: number): Promise<Responses[Name]>
   create(names: ReadonlyArray<string>, partitionCount: number, configs?: Readonly<Record<string, string | number>>): Promise<void>
   partitions(names: ReadonlyArray<string>): Promise<ReadonlyArray<Partition>>

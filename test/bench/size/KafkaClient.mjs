@@ -2,11 +2,11 @@
  * A Kafka client that addresses partitions directly, with one connection to each node. It encodes requests by the broker's own tables.
  */
 import assert from "node:assert/strict"
-import { createConnection } from "node:net"
 import { apis } from "@effectmq/kafka/Apis"
 import { WireReader } from "@effectmq/kafka/codec/WireReader"
 import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { dial } from "../dial.mjs"
 import { retried } from "./Run.mjs"
 
 const versions = {
@@ -73,8 +73,8 @@ class Link {
   #chunks = []
   #missingBytes = 0
 
-  constructor(port) {
-    this.socket = createConnection({ port, host: "127.0.0.1", noDelay: true })
+  constructor(socket) {
+    this.socket = socket
     this.socket.on("error", () => {})
     this.socket.on("close", () => {
       for (const { reject } of this.#waiting.splice(0)) reject(new Error("the broker closed a Kafka connection"))
@@ -121,9 +121,10 @@ class Link {
 export class KafkaClient {
   #linksByPort = new Map()
 
-  /** With `isUnsplit`, a request names all its partitions, as that of a real consumer does. */
-  constructor(run, { isUnsplit = false } = {}) {
+  /** With `isUnsplit`, a request names all its partitions, as that of a real consumer does. With `tlsPort`, all requests go there. */
+  constructor(run, { isUnsplit = false, tlsPort } = {}) {
     this.run = run
+    this.tlsPort = tlsPort
     this.partitionsPerRequestMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerRequestMax
     this.partitionsPerCommitMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerCommitMax
     run.closers.push(() => this.disconnect())
@@ -136,7 +137,8 @@ export class KafkaClient {
   /** By default it asks the first node that runs. */
   call(name, request = {}, nodeId = undefined, version = undefined) {
     const { kafka: port } = nodeId === undefined ? this.run.nodes[0] : this.run.cluster.nodes[nodeId - 1]
-    if (this.#linksByPort.get(port)?.socket.destroyed !== false) this.#linksByPort.set(port, new Link(port))
+    if (this.#linksByPort.get(port)?.socket.destroyed !== false)
+      this.#linksByPort.set(port, new Link(dial(this.tlsPort ?? port, this.tlsPort !== undefined)))
     return this.#linksByPort.get(port).call(name, request, version)
   }
 

@@ -2,12 +2,7 @@
  * The ways in which an object store makes a broker hold memory: topics in S3, topics with a tier, and Iceberg tables.
  */
 import { randomBytes } from "node:crypto"
-import { once } from "node:events"
-import { createServer } from "node:http"
-import type { AddressInfo } from "node:net"
-import { json } from "node:stream/consumers"
-import type { Table, TableChange } from "../../../packages/rules/src/connectors/iceberg/core/Table.js"
-import { changed, newTable } from "../../../packages/rules/test/MemoryCatalog.js"
+import { startMemoryCatalog } from "../../support/startMemoryCatalog.js"
 import { type Cause, range, receipts } from "./Cause.js"
 import { produceFlood } from "./kafkaCauses.js"
 import type { World } from "./World.js"
@@ -55,34 +50,9 @@ export const backlogInTier: Cause = async (world) => {
   return readAfterCrash(world, topic, acknowledged)
 }
 
-/** A REST catalog whose namespaces all exist. */
-const startCatalog = async (world: World) => {
-  const tablesByName = new Map<string, Table>()
-  const server = createServer(async (request, response) => {
-    const answer = (status: number, body: object) => response.writeHead(status).end(JSON.stringify(body))
-    if (request.url === "/v1/config") return answer(200, { defaults: {}, overrides: {} })
-    const name = /\/tables\/([^/?]+)/.exec(request.url ?? "")?.[1]
-    if (name === undefined) {
-      const definition = (await json(request)) as Parameters<typeof newTable>[0] & { readonly name: string }
-      if (!tablesByName.has(definition.name)) tablesByName.set(definition.name, newTable(definition))
-      return answer(200, {})
-    }
-    const change = request.method === "POST" ? ((await json(request)) as TableChange) : undefined
-    const known = tablesByName.get(name)
-    if (known === undefined) return answer(404, { error: { type: "NoSuchTableException", message: name } })
-    const table = change === undefined ? known : changed(known, change)
-    if (table === undefined) return answer(409, {})
-    tablesByName.set(name, table)
-    return answer(200, { metadata: { "format-version": 2, ...table } })
-  })
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  world.onStop(() => server.close().closeAllConnections())
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-}
-
 /** Several connectors begin on the same backlog, each with its own table in the bucket. The first must commit all of it. */
 export const icebergBacklog: Cause = async (world) => {
-  const [topic, producer, catalog] = [world.newName(), await world.producer(), await startCatalog(world)]
+  const [topic, producer, catalog] = [world.newName(), await world.producer(), await startMemoryCatalog(world)]
   await world.admin("PUT", `topics/${topic}`, { partitions: 4 })
   let sentCount = 0
   const spread = (messages: Array<{ value: Buffer }>) => messages.map(({ value }) => ({ value, partition: sentCount++ % 4 }))

@@ -46,14 +46,20 @@ export const queueBelow = async (bench: Bench, site: string): Promise<string> =>
   return queue
 }
 
-const open = async (bench: Bench, port: number, arrivals: Arrivals): Promise<Connection> => {
-  const connection = await Connection.open(port)
+interface Listener {
+  /** The TCP port, if it is not that of the first node. */
+  readonly port?: number
+  readonly isTls?: boolean
+}
+
+const open = async (bench: Bench, { isTls, port = bench.node.amqp }: Listener, arrivals: Arrivals): Promise<Connection> => {
+  const connection = await Connection.open(isTls ? await bench.port("amqp.tls") : port, isTls)
   bench.onClose(() => connection.socket.destroy())
   connection.socket.on("close", () => arrivals.fail(new Error("the broker has closed an AMQP connection")))
   return connection
 }
 
-export interface Publishing {
+export interface Publishing extends Listener {
   readonly exchange?: string
   readonly burst?: number
   /** Each burst is a transaction, and has no confirms. */
@@ -75,7 +81,7 @@ export const amqpPublisher = async (bench: Bench, keyOf: (index: number) => stri
     variantCount = burst
   } = options
   const confirms = new Arrivals()
-  const connection = await open(bench, bench.node.amqp, confirms)
+  const connection = await open(bench, options, confirms)
   await connection.ask(isTransactional ? frames.txSelect : frames.confirmSelect)
   // Confirms come in order.
   let confirmedTag = 0
@@ -98,20 +104,19 @@ export const amqpPublisher = async (bench: Bench, keyOf: (index: number) => stri
   }
 }
 
-export interface Consuming {
+export interface Consuming extends Listener {
   /** `requeue` returns each message once, and acknowledges its second delivery. Only that delivery counts. */
   readonly settle?: "ack" | "reject" | "requeue"
   readonly fields?: frames.Fields
-  readonly port?: number
   /** It reads only while a step waits for it, so the queue grows meanwhile. */
   readonly isLazy?: boolean
 }
 
 /** Settles each message with a frame of its own. */
 export const amqpConsumer = async (bench: Bench, queues: ReadonlyArray<string>, options: Consuming = {}): Promise<Receiver> => {
-  const { fields = {}, isLazy = false, port = bench.node.amqp, settle = "ack" } = options
+  const { fields = {}, isLazy = false, settle = "ack" } = options
   const arrivals = new Arrivals()
-  const connection = await open(bench, port, arrivals)
+  const connection = await open(bench, options, arrivals)
   await connection.ask(frames.qos(200))
   const settlements: Array<Buffer> = []
   connection.onFrame = (type, bytes, start) => {

@@ -54,12 +54,13 @@ export interface Producing extends Content {
   /** The requests rotate through these, in place of a batch with the content. Each must have `recordCount` records. */
   readonly batches?: ReadonlyArray<Buffer>
   readonly version?: number
+  readonly tlsPort?: number
 }
 
 /** A step sends its requests at once, each with one batch for every partition. The partitions must have the same leader. */
 export const kafkaProducer = (bench: Bench, { name, partitions }: Topic, options: Producing = {}): Step => {
   const { batches = [batchOf(options)], recordCount = 100, requestCount = 5, version } = options
-  const client = new KafkaClient(bench)
+  const client = new KafkaClient(bench, options)
   const topicDataOf = (batch: Buffer) => [{ name, partitionData: partitions.map(({ index }) => ({ index, records: [batch] })) }]
   const nextRequest = inRotation(batches.map((batch) => ({ acks: -1, timeoutMs: 60_000, topicData: topicDataOf(batch) })))
   const send = async () => {
@@ -90,12 +91,13 @@ export interface Fetching {
   readonly version?: number
   /** After so many records, the consumer begins again. */
   readonly rewindsAfter?: number
+  readonly tlsPort?: number
 }
 
 /** A step is one fetch. The partitions must have the same leader. */
 export const kafkaFetcher = (bench: Bench, { name, partitions }: Topic, options: Fetching = {}): Step => {
   const { hasSession = true, isCommittedOnly = false, rewindsAfter = Number.POSITIVE_INFINITY, version = 11 } = options
-  const client = new KafkaClient(bench)
+  const client = new KafkaClient(bench, options)
   const positions = partitions.map(({ index }) => ({ partition: index, fetchOffset: 0, partitionMaxBytes: 2 ** 20 }))
   const fields = { maxWaitMs: 500, minBytes: 1, isolationLevel: Number(isCommittedOnly), forgottenTopicsData: [], rackId: "" }
   let [sessionId, sessionEpoch, fetchedCount, named] = [0, hasSession ? 0 : -1, 0, positions]

@@ -13,6 +13,7 @@ import { serve } from "../clients/http.ts"
 import { kafkaJs, kafkaPair } from "../clients/kafka.ts"
 import { allTransports, connectMqtt, gateway, type Login, mqttPair, mqttSubscriber, subscribe } from "../clients/mqtt.ts"
 import { flow, inRotation } from "../flows.ts"
+import { importSupport } from "../importSupport.ts"
 import { jsonReadings, type Payloads } from "../readings.ts"
 
 const withUsers: Setup = { settings: () => ({ "auth.allowAnonymous": true }) }
@@ -32,6 +33,15 @@ const withLoginService: Setup = {
     "auth.chain": "http",
     "auth.http.userUrl": `http://127.0.0.1:${await serve(resources, () => "allow")}/user`
   })
+}
+
+/** Every login asks the directory. */
+const withDirectory: Setup = {
+  settings: async (resources) => {
+    const directory = await (await importSupport("LdapServer")).LdapServer.start()
+    resources.onClose(() => directory.remove())
+    return { ...directory.settings, "auth.chain": "ldap", "auth.cacheSeconds": 0 }
+  }
 }
 
 /** Cases set the quotas of the default tenant, so they need a broker that the controls do not use. */
@@ -140,6 +150,11 @@ export const accessCases: Cases = {
     "the same with a login that an HTTP service checks",
     async (_, count) => range(count).map(() => ({ username: unique("device"), password: "sesame" })),
     withLoginService
+  ),
+  "connect-ldap": connect(
+    "the same with a login that an LDAP directory checks, with nested groups",
+    async () => [{ username: "alice", password: "alice-secret" }],
+    withDirectory
   ),
   "connect-audit": connect("the same with the audit log", async () => [{}], withAudit),
   "connect-device": {

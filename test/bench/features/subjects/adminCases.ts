@@ -2,18 +2,16 @@
  * The HTTP APIs and the command line.
  */
 import { writeFileSync } from "node:fs"
-import { fileURLToPath } from "node:url"
-import { programIn } from "../../peers.mjs"
-import { freePort, start } from "../../processes.mjs"
+import { freePort } from "../../processes.mjs"
 import { pooled, range } from "../../scale/tasks.mjs"
 import { type Bench, type Setup, unique } from "../Bench.ts"
-import { type Case, type Cases, payloadSize, type Size, type Step, type Workload } from "../Case.ts"
+import { type Case, type Cases, payloadSize, type Size, type Step } from "../Case.ts"
 import { channelOf, declareQueue } from "../clients/amqp.ts"
+import { adminOption, effectmq, running } from "../clients/commands.ts"
 import { request } from "../clients/http.ts"
 import { createTopic, filledTopic } from "../clients/kafka.ts"
 import { mqttSubscriber, openMqtt } from "../clients/mqtt.ts"
 import { flow } from "../flows.ts"
-import { endedChildrenMicros } from "../ProcessorClock.ts"
 import { jsonReadings, jsonSchema, registerSchema } from "../readings.ts"
 import { startProgram } from "../startProgram.ts"
 
@@ -71,20 +69,6 @@ const exporting = (format: string): Case => ({
     return () => bench.call("GET", `/topics/${name}/export?format=${format}&subject=${subject}`).then(() => count)
   }
 })
-
-const effectmq = programIn(fileURLToPath(new URL("../../../..", import.meta.url)))
-
-/** A step runs Node with these arguments. The times of that process and of the broker count. */
-const running = (bench: Bench, argumentsOf: () => ReadonlyArray<string>): Workload => ({
-  step: async () => {
-    const child = start(undefined, process.execPath, argumentsOf())
-    if ((await child.ended) !== 0) throw new Error(`the command has failed: ${child.errors}${child.output}`)
-    return 1
-  },
-  usedMicros: () => endedChildrenMicros() + bench.clock.usedMicros()
-})
-
-const adminOption = (bench: Bench) => ["--admin", `http://127.0.0.1:${bench.node.adminPort}`]
 
 /** A file with a tenant that has `count` objects, in equal numbers of four kinds. */
 const writePlan = (path: string, tenant: string, count: number) => {

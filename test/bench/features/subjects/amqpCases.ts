@@ -20,6 +20,7 @@ import {
 } from "../clients/amqp.ts"
 import { Arrivals, flow, repeated } from "../flows.ts"
 import { jsonReadings } from "../readings.ts"
+import { withTls } from "../withTls.ts"
 
 const pair = (what: string, publishing: Publishing, fields: Fields = {}, consuming: Consuming = {}): Case => ({
   what,
@@ -159,6 +160,7 @@ export const amqpCases: Cases = {
     prepare: (bench, bytes) => amqpPair(bench, { payloads: jsonReadings(bytes) })
   },
   "amqp-single": pair("a message, with one in flight", { burst: 1 }),
+  "amqp-tls": { ...pair("a message over TLS", { isTls: true }, {}, { isTls: true }), setup: withTls },
   "amqp-transient": pair("a transient message", { propertiesOf: () => ({ deliveryMode: 1 }) }),
   "amqp-properties": pair("a message with the properties and the dozen headers of Celery", { propertiesOf: celeryProperties }),
   "amqp-priority": pair(

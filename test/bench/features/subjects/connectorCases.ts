@@ -4,15 +4,18 @@
 import { globSync, mkdirSync, readFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { parquetMetadata } from "hyparquet"
+import { startPostgres } from "../../../peers/sinks/PostgresPeer.mjs"
+import { freePort } from "../../processes.mjs"
 import { sum } from "../../scale/tasks.mjs"
 import { KafkaClient } from "../../size/KafkaClient.mjs"
 import { type Bench, eventually, unique } from "../Bench.ts"
-import { type Case, type Cases, payloadSize } from "../Case.ts"
+import { type Case, type Cases, payloadSize, type Step } from "../Case.ts"
 import { amqpConsumer, amqpPublisher, amqpUrl, declareQueue } from "../clients/amqp.ts"
 import { serve } from "../clients/http.ts"
 import { createTopic, kafkaConsumer, kafkaProducer } from "../clients/kafka.ts"
 import { mqttPublisher, mqttSubscriber } from "../clients/mqtt.ts"
 import { Arrivals, flow, polling } from "../flows.ts"
+import { importSupport } from "../importSupport.ts"
 import { jsonReadings, jsonSchema, registerSchema } from "../readings.ts"
 import { startProgram } from "../startProgram.ts"
 
@@ -32,7 +35,21 @@ const webhook = (what: string, control: string, options: object, requestCount: n
 
 /** A bridge starts in the background, and misses the MQTT messages before that. */
 const bridgeStartMs = 1000
-const lookForFilesEveryMs = 50
+const lookEveryMs = 50
+
+/** Records are produced to a new topic, until the status of a connector with these options counts them as sent. */
+const throughConnector = async (bench: Bench, bytes: number, options: object): Promise<Step> => {
+  const [topic, path] = [await createTopic(bench), `/connectors/${unique("connector")}`]
+  await bench.put(path, { ...options, topic: topic.name })
+  let sentCount = 0
+  const countSent = async () => {
+    await sleep(lookEveryMs)
+    const countBefore = sentCount
+    sentCount = (await bench.get<{ status?: { sent: number } }>(path)).status?.sent ?? countBefore
+    return sentCount - countBefore
+  }
+  return flow(kafkaProducer(bench, topic, { payloads: jsonReadings(bytes), requestCount: 100 }), polling(countSent))
+}
 
 export const connectorCases: Cases = {
   "bare-webhook": {
@@ -85,12 +102,36 @@ export const connectorCases: Cases = {
       const schema = await registerSchema(bench, "JSON", jsonSchema)
       await addConnector(bench, { type: "parquet", folder, topic: topic.name, flushSeconds: 1, schema })
       const countNewRows = async () => {
-        await sleep(lookForFilesEveryMs)
+        await sleep(lookEveryMs)
         const paths = globSync(`${folder}/date=*/**/*.parquet`).filter((path) => !seen.has(path))
         for (const path of paths) seen.add(path)
         return sum(paths.map((path) => Number(parquetMetadata(new Uint8Array(readFileSync(path)).buffer).num_rows)))
       }
       return flow(kafkaProducer(bench, topic, { payloads: jsonReadings(bytes), requestCount: 100 }), polling(countNewRows))
+    }
+  },
+  "connector-iceberg": {
+    what: "the same, and the file is committed to an Iceberg table",
+    control: "connector-parquet",
+    size: payloadSize,
+    prepare: async (bench, bytes) => {
+      const { startMemoryCatalog } = await importSupport("startMemoryCatalog")
+      const catalog = await startMemoryCatalog({ onStop: (stop) => bench.onClose(stop) })
+      const [folder, schema] = [bench.path("lake"), await registerSchema(bench, "JSON", jsonSchema)]
+      mkdirSync(folder)
+      const iceberg = { catalog, table: "plant.readings" }
+      return throughConnector(bench, bytes, { type: "parquet", folder, flushSeconds: 1, schema, iceberg })
+    }
+  },
+  "connector-postgres": {
+    what: "a record becomes a row in PostgreSQL",
+    control: "kafka-consumed",
+    size: payloadSize,
+    prepare: async (bench, bytes) => {
+      const server = await startPostgres(await freePort())
+      bench.onClose(server.stop)
+      await server.query("CREATE TABLE readings (device text, celsius float8, humidity int, at bigint, note text)")
+      return throughConnector(bench, bytes, { type: "postgres", url: server.url, table: "readings" })
     }
   },
   mirror: {

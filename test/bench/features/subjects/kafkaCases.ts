@@ -22,6 +22,7 @@ import {
 } from "../clients/kafka.ts"
 import { flow, polling } from "../flows.ts"
 import { jsonReadings } from "../readings.ts"
+import { withTls } from "../withTls.ts"
 
 const produce = (what: string, options: Producing, configs: Configs = {}): Case => ({
   what,
@@ -163,6 +164,19 @@ export const kafkaCases: Cases = {
     control: "kafka",
     size: payloadSize,
     prepare: (bench, bytes) => kafkaPair(bench, { payloads: jsonReadings(bytes) })
+  },
+  "kafka-tls": {
+    what: "the same over TLS",
+    control: "kafka-consumed",
+    size: payloadSize,
+    setup: withTls,
+    prepare: async (bench, bytes) => {
+      const [topic, tlsPort] = [await createTopic(bench), await bench.port("kafka.tls")]
+      return flow(
+        kafkaProducer(bench, topic, { payloads: jsonReadings(bytes), tlsPort }),
+        kafkaConsumer(bench, topic, { tlsPort })
+      )
+    }
   },
   "kafka-delayed": {
     what: "a record with a delay of 5 ms is produced and consumed",

@@ -1,17 +1,28 @@
 /**
- * Storage engines, encryption at rest, compaction and backups.
+ * Storage engines, encryption at rest, compaction, the tier and backups.
  */
 import { randomBytes } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { remove } from "../../peers.mjs"
 import { freePort, start, stop, untilAccepts } from "../../processes.mjs"
 import { range, sum } from "../../scale/tasks.mjs"
 import { KafkaClient } from "../../size/KafkaClient.mjs"
 import type { Bench, Setup } from "../Bench.ts"
 import { type Case, type Cases, payloadSize, type Workload } from "../Case.ts"
-import { batchOf, type Configs, createTopic, filledTopic, kafkaPair, kafkaProducer } from "../clients/kafka.ts"
+import { adminOption, effectmq, running } from "../clients/commands.ts"
+import {
+  batchOf,
+  type Configs,
+  createTopic,
+  filledTopic,
+  kafkaFetcher,
+  kafkaPair,
+  kafkaProducer,
+  type Topic
+} from "../clients/kafka.ts"
 import { repeated } from "../flows.ts"
 import { jsonReadings } from "../readings.ts"
 import { amqpCases } from "./amqpCases.ts"
@@ -45,6 +56,28 @@ const withS3: Setup = {
       "storage.s3.accessKeyId": "key",
       "storage.s3.secretAccessKey": "secret"
     }
+  }
+}
+
+/** Records move to the tier after a second, and then leave the disk at once. */
+const withTier: Setup = {
+  settings: async (resources) => ({
+    ...(await withS3.settings?.(resources)),
+    "storage.tier.store": "s3",
+    "storage.tier.afterSeconds": 1,
+    "storage.tier.localSeconds": 0
+  })
+}
+
+const lookForTierEveryMs = 250
+
+const untilOnlyInTier = async (bench: Bench, { name }: Topic): Promise<void> => {
+  for (;;) {
+    const [partition] = await bench.get<ReadonlyArray<{ endOffset: number; localStartOffset?: number }>>(
+      `/topics/${name}/partitions`
+    )
+    if (partition.localStartOffset === partition.endOffset) return
+    await sleep(lookForTierEveryMs)
   }
 }
 
@@ -94,6 +127,32 @@ export const storageCases: Cases = {
   "engine-memory": withConfigs("with the engine memory", { "effectmq.engine": "memory", "retention.bytes": 2 ** 24 }),
   "engine-rocksdb": withConfigs("with the engine rocksdb", { "effectmq.engine": "rocksdb" }),
   "engine-s3": { ...withConfigs("with the engine s3", { "effectmq.engine": "s3" }, 50), setup: withS3 },
+  "tier-upload": {
+    what: "a record is produced, and moves to the tier in S3",
+    control: "kafka",
+    size: payloadSize,
+    setup: withTier,
+    prepare: async (bench, bytes) => {
+      const topic = await createTopic(bench)
+      const produce = repeated(100, kafkaProducer(bench, topic, { payloads: jsonReadings(bytes) }))
+      return async () => {
+        const count = await produce()
+        await untilOnlyInTier(bench, topic)
+        return count
+      }
+    }
+  },
+  "tier-replay": {
+    what: "a record is read again from the tier in S3",
+    control: "kafka-replay",
+    size: [50_000, "records"],
+    setup: withTier,
+    prepare: async (bench, total) => {
+      const topic = await filledTopic(bench, total)
+      await untilOnlyInTier(bench, topic)
+      return kafkaFetcher(bench, topic, { rewindsAfter: topic.count })
+    }
+  },
   "compaction-produce": withConfigs("in a compacted topic", { "cleanup.policy": "compact" }),
   "compaction-pass": {
     what: "a record is compacted, in a topic with ten for each key",
@@ -117,6 +176,18 @@ export const storageCases: Cases = {
       const { count } = await filledTopic(own, total, { recordCount: 1000 })
       const step = () => own.call("GET", "/backup?bytesPerSecond=1000000000000").then(() => count)
       return { step, usedMicros: own.clock.usedMicros }
+    }
+  },
+  restore: {
+    what: "effectmq restore copies a record from a backup, with its share of the command's start",
+    control: "backup",
+    size: [200_000, "records"],
+    prepare: async (bench, total) => {
+      const [own, backup, restored] = [await bench.otherBroker(), bench.path("backup"), bench.path("restored")]
+      const { count } = await filledTopic(own, total, { recordCount: 1000 })
+      await running(own, () => [effectmq, "backup", backup, ...adminOption(own)]).step()
+      const restore = running(own, () => [effectmq, "restore", backup, "--data-dir", restored])
+      return { ...restore, beforeStep: async () => remove(restored), step: () => restore.step().then(() => count) }
     }
   }
 }
