@@ -23,7 +23,8 @@ it.each([true, false])("absorbs only the middle of a request, from a buffer that
   request.writeInt32BE(body.length)
   const input = Buffer.concat([request, request])
   const frames = new RequestFrames({ take: () => true, give: () => {}, canSpare: () => !isShort }, () => true)
-  const [shared, received] = [Buffer.alloc(request.length / 4), new Array<boolean>()]
+  const shared = Buffer.alloc(request.length / 4)
+  const received: Array<boolean> = []
   let absorbedCount = 0
   for (let at = 0; at < input.length; at += 9091) {
     const length = input.copy(shared, 0, at, at + 9091)
