@@ -216,6 +216,23 @@ it("messages that the offline limit has dropped do not count against it after a 
   expect(await drain(await before.crash())).toEqual(numbers(13).slice(3))
 })
 
+it("messages that were sent before the count had ended do not count against the offline limit after a crash", async () => {
+  thresholds.sessionsAtOnce = 0
+  const before = await start({ offlineMax: 6 })
+  publishCommands(before, numbers(4), 10)
+  save(before)
+  publish(before, "device", ["4", "5"])
+  const uncounted = await before.crash()
+  const client = uncounted.connect("device", { clean: false, properties: { ...persistent.properties, receiveMaximum: 1 } })
+  uncounted.settle()
+  expect([acknowledge(client), queuedCount(uncounted, "device")]).toEqual([["0"], 4])
+  save(uncounted)
+  const world = await uncounted.crash()
+  await counted(world)
+  publish(world, "device", ["6", "7"])
+  expect(await drain(world)).toEqual(numbers(8).slice(1))
+})
+
 it("a session learns how many messages of its stored backlog retention has removed", async () => {
   const before = await start()
   publishCommands(before, numbers(3), 200)
@@ -234,6 +251,79 @@ it("messages that take the offsets of lost records are not skipped", async () =>
   const world = await before.crash()
   publishCommands(world, numbers(2), 200)
   expect(await drain(await world.crash())).toEqual(numbers(2))
+})
+
+/** Runs `lose`, and restarts with the log as it was before. */
+const crashWithShorterLog = async (world: MqttWorld, lose: () => unknown): Promise<MqttWorld> => {
+  const log = world.shard("__mqtt/0")
+  const shorter = log.afterCrash(0)
+  await lose()
+  log.afterCrash = () => shorter
+  return world.crash()
+}
+
+it.each([0, 10_000])("a second crash does not bring back a backlog that covers lost records (%i at once)", async (count) => {
+  thresholds.sessionsAtOnce = count
+  const before = await start()
+  publishCommands(before, ["0"], 100)
+  const world = await crashWithShorterLog(before, () => {
+    publishCommands(before, ["lost"], 300)
+    save(before)
+  })
+  publishReadings(world, 100)
+  publishCommands(world, ["1"], 300)
+  const again = await world.crash()
+  await counted(again)
+  expect(await drain(again)).toEqual(["0", "1"])
+})
+
+it.each([false, true])("a position and a subscription past the log's end skip nothing (second crash: %s)", async (crashes) => {
+  const before = await start({}, ["back-end"])
+  let world = await crashWithShorterLog(before, () => {
+    publishReadings(before, 100)
+    const client = before.connect("device", persistent)
+    client.subscribe("device", { qos: 1 })
+    client.cut()
+  })
+  publishCommands(world, numbers(2), 200)
+  if (crashes) world = await world.crash()
+  expect(await drain(world)).toEqual(numbers(2))
+})
+
+it("a message is not taken for the lost and cancelled one whose offset it has", async () => {
+  const before = await start({}, ["device"])
+  const world = await crashWithShorterLog(before, () => {
+    publish(before, "device", ["lost"])
+    const session = before.tenant.registry.get("device")
+    session?.outbound.cancel(0, 0)
+    session?.progressMoved()
+    save(before)
+  })
+  publish(world, "device", ["0"])
+  expect(await drain(world)).toEqual(["0"])
+})
+
+it("a session that is fitted to a shorter log keeps its unacknowledged messages", async () => {
+  const before = await start()
+  before.connect("device", persistent)
+  publish(before, "device", ["0"])
+  const world = await crashWithShorterLog(before, () => {
+    publishCommands(before, ["lost"], 100)
+    save(before)
+  })
+  publishCommands(world, ["1"], 200)
+  expect(await drain(await world.crash())).toEqual(["0", "1"])
+})
+
+it("a stop that writes all sessions leaves nothing to count, however little the log has grown for each", async () => {
+  const clientIds = numbers(300)
+  const before = await start({}, clientIds)
+  for (const clientId of clientIds) publish(before, clientId, [reading, reading, reading])
+  const stop = Effect.runFork(before.tenants.saveAll)
+  await until(before, () => stop.pollUnsafe() !== undefined)
+  const world = await before.crash()
+  expect([await drain(world, "299"), queuedCount(world, "0")]).toEqual([[reading, reading, reading], 3])
+  expect(recordsRead(world)).toBeLessThan(recordsPerMessageMax)
 })
 
 it("a session that is rebuilt in the middle of a broadcast stores that message", async () => {

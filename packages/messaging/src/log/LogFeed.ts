@@ -105,7 +105,8 @@ interface Mark {
 /** What a feed keeps of its stored backlog until the count has ended. */
 interface Restored {
   readonly knownEnds: ReadonlyArray<number>
-  readonly count: number
+  /** The entries before the known ends that still wait. */
+  count: number
   /** The entries after the known ends that were missed since. */
   laterCount: number
 }
@@ -368,6 +369,12 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     if (this.restored !== undefined) this.restored.laterCount++
   }
 
+  /** The entry no longer waits. `waitingCount` cannot show that, because the queue may hold later entries that were never counted. */
+  private uncountRestored(entry: LogEntry): void {
+    const { restored } = this
+    if (restored !== undefined && entry.offset < restored.knownEnds[entry.source]) restored.count--
+  }
+
   private count({ offset, source }: LogEntry): void {
     // A backlog that was stored after the checkpoint has some of the entries that are counted.
     if (offset < (this.restored?.knownEnds[source] ?? 0)) return
@@ -407,6 +414,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     this.log.counts[source].noteEntry(this)
     if (this.skip > 0) {
       this.skip--
+      this.uncountRestored(entry)
       this.missedCount--
       this.reader.lost(1, "offline-max")
       this.positions[source] = offset + 1
@@ -426,6 +434,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     const { source, offset } = entry
     if (this.queuedCount === 0 && this.reader.capacity > 0) {
       this.positions[source] = offset + 1
+      this.uncountRestored(entry)
       this.reader.accept(entry, match)
       return true
     }
@@ -443,6 +452,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
       this.queue[this.head++] = undefined
       this.addBytes(-entry.message.sizeBytes)
       this.addEntries(-1)
+      this.uncountRestored(entry)
       this.reader.accept(entry, match)
     }
     if (this.head === this.queue.length && this.head > 0) {

@@ -35,7 +35,7 @@ export class StoredBacklogs {
   /** The cost of writing the marked sessions, in sessions without gaps. */
   private cost = 0
   /** The ends of the log's sources at the restart. */
-  private logEnds: ReadonlyArray<number> = []
+  logEnds: ReadonlyArray<number> = []
   private isFinalized = (): boolean => false
 
   /** `ends` has the backlog end of each source, or is empty. */
@@ -58,12 +58,10 @@ export class StoredBacklogs {
     return isValid
   }
 
-  /** Whether the backlog covers records that the log has lost, so that new messages will take their offsets. */
-  isOutdated({ backlog }: StoredProgress): boolean {
-    return backlog?.sources.some(({ knownEnd }, source) => knownEnd > this.logEnds[source]) === true
-  }
-
-  /** Moves the positions of a restored session to its first waiting messages, and limits its backlog to the ranges after them. */
+  /**
+   * Moves the positions of a restored session to its first waiting messages, and limits its backlog to the ranges after them. The progress
+   * must fit the log (`withinLog`).
+   */
   restored(progress: StoredProgress, log: MessageLog): StoredProgress {
     const { backlog, isOvertaken, positions } = progress
     if (backlog === undefined && isOvertaken !== true)
@@ -71,7 +69,7 @@ export class StoredBacklogs {
     let offsetCount = 0
     const sources = positions.map((position, source) => {
       const stored = backlog?.sources[source]
-      const knownEnd = Math.max(Math.min(stored?.knownEnd ?? 0, this.logEnds[source]), this.ends[source] ?? 0)
+      const knownEnd = Math.max(stored?.knownEnd ?? 0, this.ends[source] ?? 0)
       // A session without a backlog learns of its loss by reading the part of the log that retention has removed.
       const ranges = rangesWithin(stored?.ranges ?? [position, log.start(source)], position, this.logEnds[source])
       for (let at = 0; at < ranges.length; at += 2) offsetCount += ranges[at + 1] - ranges[at]
@@ -93,11 +91,11 @@ export class StoredBacklogs {
     if (this.marked.delete(session)) this.cost = this.marked.size === 0 ? 0 : this.cost - 1
   }
 
-  /** Returns the marked sessions if the backlog ends should move to the positions now. */
-  takeIfDue(log: MessageLog, positions: ReadonlyArray<number>): DueBacklogs | undefined {
+  /** Returns the marked sessions if the backlog ends should move to the positions now. Up to `freeCount` sessions need no growth of the log. */
+  takeIfDue(log: MessageLog, positions: ReadonlyArray<number>, freeCount: number): DueBacklogs | undefined {
     if (!this.areStored || !log.isCounted) return undefined
     const growth = positions.reduce((sum, position, source) => sum + position - (this.ends[source] ?? 0), 0)
-    if (growth <= 0 || growth < offsetsPerSession * this.cost) return undefined
+    if (growth <= 0 || (growth < offsetsPerSession * this.cost && this.marked.size > freeCount)) return undefined
     const due = { sessions: this.marked, cost: this.cost }
     this.marked = sessionSet()
     this.cost = 0

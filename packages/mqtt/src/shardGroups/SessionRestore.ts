@@ -26,6 +26,7 @@ import { UnloadedMessage, unloadedBytesMin, unloadedOf } from "../sessions/core/
 import { DormantSessions } from "../persistence/DormantSessions.js"
 import type { RestoreParked } from "../handover/CarriedSessions.js"
 import { makeSession, noLimits } from "../persistence/makeSession.js"
+import { withinLog } from "../persistence/withinLog.js"
 import type { SessionRegistry } from "../sessions/SessionRegistry.js"
 import type { OpenedSessions } from "../SessionStore.js"
 import type { LoadedSession } from "../persistence/LoadedSession.js"
@@ -57,12 +58,19 @@ export const restoreSessions = (
     const unwritten: Array<() => void> = []
     const { backlogs } = store
     // New messages will take the offsets that the log has lost, so the checkpoint must stop covering them at once.
-    if (!backlogs.open(space.log, space.isFinalized)) store.clearBacklogEnds()
-    const rebuild = (clientId: string, loaded: LoadedSession): Session => {
+    const hasLostRecords = !backlogs.open(space.log, space.isFinalized)
+    if (hasLostRecords) store.clearBacklogEnds()
+    // Progress that is written earlier would lack the messages in flight.
+    let mayWrite = false
+    const rebuild = (clientId: string, asStored: LoadedSession): Session => {
+      const loaded = withinLog(asStored, backlogs.logEnds)
       const progress = loaded.progress && backlogs.restored(store.withoutReleased(loaded.progress, space.log), space.log)
       const session = makeSession(context, clientId, loaded, progress)
       registry.restored(session)
-      if (loaded.progress !== undefined && backlogs.isOutdated(loaded.progress)) session.progressMoved()
+      if (loaded !== asStored) {
+        if (mayWrite) rewrite(session)
+        else unwritten.push(() => rewrite(session))
+      }
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
       return session
@@ -72,7 +80,7 @@ export const restoreSessions = (
       const dormant = new DormantSessions(context, opened.undecoded, rebuild)
       registry.sessionsByClientId.dormant = dormant
       registry.passIncarnation(opened.undecoded.incarnationMax)
-      yield* inSteps("mqtt.session-restore", dormant.wakeUrgent.bind(dormant))
+      yield* inSteps("mqtt.session-restore", dormant.wakeUrgent.bind(dormant, hasLostRecords))
     }
     yield* fetchAll(space, wanted)
     yield* visitInSteps("mqtt.session-restore", finishers, (finish) => finish())
@@ -115,6 +123,7 @@ export const restoreSessions = (
       const session = registry.get(holder.clientId)
       return session?.incarnation !== holder.incarnation || holder.handOut < session.nextHandOut
     })
+    mayWrite = true
     yield* visitInSteps("mqtt.session-restore", unwritten, (write) => write())
     yield* visitInSteps("mqtt.session-restore", willsByOrigin, (will) => registry.wills.resume([will]))
     registry.begin()
@@ -124,6 +133,12 @@ export const restoreSessions = (
       return definiteError({ reason: cause.reason, message, cause })
     })
   )
+
+const rewrite = (session: Session): void => {
+  const { journal } = session.context
+  journal.progressChanged(session)
+  for (const filter of session.subscriptions.keys()) journal.subscriptionChanged(session, filter)
+}
 
 const placeOf = (stored: StoredDelivery, wanted: Array<Wanted>): Wanted | undefined => {
   if (stored.source === notStored) return undefined
