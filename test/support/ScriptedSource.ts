@@ -123,8 +123,8 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
         table.writeResponseHeader(writer, version, correlationId)
         table.writeResponse(writer, version, answers[table.name](table.readRequest(reader, version)))
         if (table.name === "DescribeConfigs") log.configRequestCount++
-        writer.view().writeInt32BE(writer.position - 4)
-        socket.write(writer.view())
+        writer.setUint32(0, writer.position + writer.sharedBytes - 4)
+        socket.write(Buffer.concat(writer.takePieces()))
       }
     })
   })

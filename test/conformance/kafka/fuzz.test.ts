@@ -176,8 +176,9 @@ it.each(seeds)("every batch that is acknowledged can be read, seed %i", async (s
       expect(batchEndOffset(batch)).toBe(next)
     }
   }
-  await expectSound()
+  // A connection keeps the partitions of its last fetch, and they count in its memory.
   client.socket.destroy()
+  await expectSound()
 })
 
 it("starts again with all that it has stored", async () => {
