@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from "vitest"
 import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
-import { FeedQueues, feedMemoryOf } from "../src/log/LogFeed.js"
+import { FeedQueues, feedMemoryOf } from "../src/log/FeedQueues.js"
 import { settled, TestSubscriber, World } from "./support/World.js"
 
 const manyProperties = Array.from({ length: 1000 }, (_, index) => [`name ${index}`, "value"] as const)

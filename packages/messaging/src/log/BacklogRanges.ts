@@ -1,5 +1,5 @@
 /**
- * Says where the backlog of a feed lies in the log, in a form that can be stored.
+ * Describes a feed's backlog as ranges of log offsets, which can be stored.
  *
  * Invariant: the ranges may include entries for other readers, but they never leave out one of the feed's own.
  */

@@ -14,11 +14,10 @@
  *   `crowdedBytes`. What does not fit is read from the log later.
  * - `safePosition(source)` is never past an entry that the reader has not accepted, save for those that `offlineMax` drops.
  */
-import type { Allowance } from "@effectmq/runtime/memory/Allowance"
-import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { type Gaps, gapOffsetsMin, gapStartAt, offsetAfterGaps } from "./BacklogGaps.js"
 import { type Backlog, RangeList, type Ranges } from "./BacklogRanges.js"
 import type { CountFollower } from "./CountProgress.js"
+import type { FeedQueues } from "./FeedQueues.js"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
@@ -39,48 +38,6 @@ export interface FeedReader<M> {
   /** Messages that were taken away before they were read: by the log's retention, or because more waited than `offlineMax`. */
   lost(count: number, reason: "retention" | "offline-max"): void
 }
-
-/** The memory that the queues of all feeds of a node share. */
-export const feedMemoryOf = ({ of }: Budget, bytesMax = 128 * 1024 * 1024): Allowance => of.feeds.upTo(() => bytesMax)
-
-/** What the queues of one shard group's feeds hold together. */
-export class FeedQueues {
-  bytes = 0
-  private readonly memory: Allowance
-  private readonly crowded: Allowance
-
-  constructor(
-    private readonly nodeMemory = feedMemoryOf(noBudget),
-    { of }: Budget = noBudget
-  ) {
-    this.memory = nodeMemory.upTo()
-    this.crowded = of.crowdedFeed
-  }
-
-  /** A group can leave the node while its feeds still hold entries. */
-  close(): void {
-    this.memory.close()
-  }
-
-  /** Both figures are negative for entries that leave. */
-  add(bytes: number, entryCount: number): void {
-    this.bytes += bytes
-    this.memory.change(bytes + entryCount * entryBytes)
-  }
-
-  get isFull(): boolean {
-    return this.nodeMemory.isFull
-  }
-
-  /** What one feed may still queue while all are full. */
-  get crowdedBytesMax(): number {
-    return Math.max(1, this.crowded.capped(crowdedBytes))
-  }
-}
-
-const crowdedBytes = 64 * 1024
-/** An estimate of the memory of a queued entry beyond its `sizeBytes`. It counts towards the limit of the node. */
-const entryBytes = 480
 
 export interface FeedLimits {
   readonly queueMax: number

@@ -1,7 +1,8 @@
 /**
  * The limits of a tenant's feeds, from its options.
  */
-import type { FeedLimits, FeedQueues } from "./LogFeed.js"
+import type { FeedQueues } from "./FeedQueues.js"
+import type { FeedLimits } from "./LogFeed.js"
 
 interface FeedOptions {
   readonly feedQueueMax: number

@@ -90,7 +90,7 @@ export class Message {
     readonly qos: QoS,
     /** As published; whether a subscriber sees it is decided by its subscription [MQTT-3.3.1-12, -13]. */
     readonly retain: boolean,
-    /** Encoded ones must lie in `bytes`, so that they keep no other memory alive. */
+    /** Encoded properties must be a part of `bytes`, so that they keep no other buffer alive. */
     private readonly carried: MessageProperties | EncodedProperties | undefined,
     /** Wall-clock ms at which the broker received it. */
     readonly publishedAtMs: number,

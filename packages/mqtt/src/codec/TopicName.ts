@@ -5,7 +5,7 @@
  * more than the decoding: V8 interns a new string when a map is asked for it, which costs half as much as a whole small message.
  *
  * The cache is direct mapped, and grows while it misses. A topic takes a slot over only when it comes there twice in a row, so topics that
- * never recur are not kept. What is in the cache has passed every check.
+ * never recur are not kept. Every cached topic has been validated.
  */
 import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
