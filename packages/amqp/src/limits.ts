@@ -1,5 +1,5 @@
 /**
- * Counts that one client can make grow. docs/reference/protocols/amqp.md lists them.
+ * Counts that one client can make grow. docs/reference/protocols/amqp.md summarises them.
  */
 import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { AmqpError } from "./codec/ReplyCode.js"

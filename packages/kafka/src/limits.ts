@@ -1,5 +1,6 @@
 /**
- * Fixed limits on what one request may hold or cause, and the defaults of some options. docs/reference/protocols/kafka.md lists them.
+ * Fixed limits on what one request may hold or cause, and the defaults of some options.
+ * docs/reference/protocols/kafka.md lists those that an application can reach.
  */
 import type { KeyName } from "@effectmq/schemas/config/Settings"
 
@@ -20,7 +21,7 @@ export const limits = {
   overlappingMax: 4096,
   recordsPerBatchMax: 1_000_000,
   headersPerRecordMax: 100_000,
-  /** In memory: one transaction, which is about 20,000 partitions. */
+  /** One transaction may have about 20,000 partitions, because its whole state is stored again as one record with each addition. */
   transactionBytesMax: 4 * mebibyte,
   /** The default of `TransactionOptions.bytesMax`. */
   transactionsBytesMax: 256 * mebibyte,
@@ -44,7 +45,7 @@ export const limits = {
   groupPartitionsMax: 200_000,
   /** Topics and partitions in the subscription, or in the assignment, of one classic member in a consumer group. */
   classicMemberElementsMax: 250_000,
-  /** Topics and partitions in all subscriptions and assignments of a classic group that is converted while it has members. */
+  /** Topics and partitions in all subscriptions and assignments of a classic group. Its conversion decodes them in one step. */
   upgradeElementsMax: 500_000,
   /** The limit on the steps of one run of an assignor. A run gets more if the members subscribe to very many topics. */
   assignorStepsMax: 5_000_000,

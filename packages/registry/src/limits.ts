@@ -1,5 +1,5 @@
 /**
- * What the registry takes. docs/reference/schemas.md lists them.
+ * The limits of the registry. docs/reference/schemas.md lists those on sizes.
  */
 export const limits = {
   /** Characters of one schema. */
@@ -19,6 +19,7 @@ export const limits = {
   dependenciesMax: 200,
   dependenciesLengthMax: 2 * 1024 * 1024,
   subjectLengthMax: 1000,
+  /** The versions of a subject are listed in one entry of the metadata. */
   versionsPerSubjectMax: 5000,
   payloadBytesMax: 4 * 1024 * 1024,
   payloadDepthMax: 100,

@@ -1,5 +1,8 @@
 /**
- * Where EffectMQ differs from RabbitMQ 4.2 on purpose. `documented` is a phrase of the row in docs/reference/protocols/amqp.md that gives the reason.
+ * Where EffectMQ differs from RabbitMQ 4.2 on purpose. `documented` is a phrase of the row in docs/reference/protocols/amqp.md that describes it.
+ *
+ * Most differences have one of three reasons. A single node decides for a queue, so its limits and counts are exact. All queue types behave
+ * alike where RabbitMQ's do not. Queues deliver after all changes of an event-loop turn, so a commit or a burst takes effect as a whole.
  */
 import type { Fields, Operation } from "./operations.js"
 

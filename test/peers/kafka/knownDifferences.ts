@@ -1,5 +1,8 @@
 /**
- * The differences that stay. `documented` is a phrase of docs/reference/protocols/kafka.md, which gives the reason.
+ * The differences that stay. `documented` is a phrase of docs/reference/protocols/kafka.md, which describes it.
+ *
+ * The broker checks a request in another order than Kafka, stores only the normalised value of a config, and assigns a topic's id when it
+ * creates the topic. It accepts small segment sizes and null configs because existing scripts send them.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import type { Difference } from "./observed.js"

@@ -1,5 +1,5 @@
 /**
- * What one client of AMQP 1.0 can make grow. docs/reference/protocols/amqp-1.0.md lists these.
+ * What one client of AMQP 1.0 can make grow. docs/reference/protocols/amqp-1.0.md summarises these.
  */
 import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { Amqp10Error } from "./Amqp10Error.js"
