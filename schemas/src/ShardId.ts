@@ -11,6 +11,9 @@ export interface ShardId {
 
 export const shardIdToString = (id: ShardId): string => `${id.tenant}/${id.topic}/${id.partition}`
 
+/** The tenant's name, without the number of a shard group. */
+export const tenantOf = (id: ShardId): string => id.tenant.split("~")[0]
+
 /** The reverse of `shardIdToString`. Returns undefined if the text is not the name of a shard. */
 export const shardIdFromString = (text: string): ShardId | undefined => {
   const parts = /^([A-Za-z0-9._-]{1,128}(?:~\d{1,10})?)\/([A-Za-z0-9._-]{1,249})\/(\d{1,5})$/.exec(text)

@@ -70,7 +70,7 @@ it("is turned on for existing data, rotated, backed up and restored, and no stor
   writeFileSync(keyFile, `${second}\n${first}\n`)
   const rotated = await broker.command("encryption", "rotate", "--wait")
   expect(rotated.stdout, rotated.stderr).toMatch(/metadata +2 of 2 +done\n$/)
-  expect(rotated.stdout).toContain("until the node is restarted")
+  expect(revealing(filesBelow(join(broker.dataDir, "rocksdb")))).toEqual([])
   await broker.kill9()
 
   const digest = () =>

@@ -20,13 +20,15 @@ import { EngineWitness } from "./disk/EngineWitness.js"
 import { onDemand } from "./engines/onDemand.js"
 import { mayNeedRetention, type RetainedRun } from "./shards/Retention.js"
 import { compact } from "./engines/rocks/RocksCompaction.js"
-import { isDamageText, missingRocks, openRocks } from "./engines/rocks/RocksDatabase.js"
+import { isDamageText, missingRocks } from "./engines/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump, prepareDump } from "./engines/rocks/RocksDump.js"
+import { RocksErasure } from "./engines/rocks/RocksErasure.js"
+import { isExchanging } from "./engines/rocks/RocksFolder.js"
 import { checkWitness, loadShards } from "./engines/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./engines/rocks/RocksLog.js"
-import { isRebuilding, rebuildIfWanted, requestRebuild } from "./engines/rocks/RocksRebuild.js"
 import { rewriteChunk } from "./engines/rocks/RocksRewrite.js"
 import type { RocksShard } from "./engines/rocks/RocksShard.js"
+import { RocksStore } from "./engines/rocks/RocksStore.js"
 import { scrubRocks } from "./engines/rocks/scrubRocks.js"
 import * as NodeDisk from "./disk/NodeDisk.js"
 import type { Rewrite } from "./ports/Rewrite.js"
@@ -87,7 +89,7 @@ const mayNeedCleaning = (shard: RocksShard, nowMs: number): boolean =>
     runsMayNeedCompaction(shard, bytesOf, nowMs))
 
 const isUsed = (directory: string): boolean =>
-  existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory) || markedDamage(directory) !== undefined
+  existsSync(join(directory, "CURRENT")) || hasDump(directory) || isExchanging(directory) || markedDamage(directory) !== undefined
 
 /** The engine of a directory; released with the scope. `syncIntervalMs` may change; the rest stays as it was first. */
 export const make = (given: Options<RocksEngineOptions>) =>
@@ -106,17 +108,15 @@ export const make = (given: Options<RocksEngineOptions>) =>
     if (damage !== undefined) return yield* definiteError({ reason: "corrupt", message: damage })
     const reserve = yield* DiskReserve
     const isNew = !isUsed(options.directory)
-    const problem = yield* Effect.tryPromise({ try: () => rebuildIfWanted(databaseOptions), catch: failed("rebuilding") })
-    if (problem !== undefined) yield* Effect.logWarning(`RocksDB keeps replaced records until another start: ${problem}`)
     const witness = options.witnessPath === undefined ? undefined : new EngineWitness(NodeDisk.make, options.witnessPath)
     yield* Effect.addFinalizer(() => Effect.promise(async () => witness?.close()))
     const log = yield* Effect.acquireRelease(
       Effect.tryPromise({
         try: async () => {
-          const { database, writer } = await openRocks(databaseOptions)
-          const log = new RocksLog(database, writer, logOptions(budget, options), now, reserve)
+          const store = await RocksStore.open(databaseOptions)
+          const log = new RocksLog(store, logOptions(budget, options), now, reserve)
           try {
-            await loadDump(options.directory, writer)
+            await loadDump(options.directory, store)
             if (witness !== undefined) await checkWitness(log, witness, options.directory)
             await loadShards(log)
             return log
@@ -147,12 +147,18 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const oneClean = yield* Semaphore.make(1)
     const cleaned = (which: "due" | "all") =>
       oneClean.withPermits(1)(Effect.tryPromise({ try: () => clean(which), catch: failed("cleaning") }))
-    yield* cleaned("due").pipe(
-      Effect.catch((error) => Effect.logError("retention or compaction failed", error)),
-      Effect.delay(options.cleanIntervalMs ?? 30_000),
-      Effect.forever,
-      Effect.forkScoped
-    )
+    const repeat = (work: Effect.Effect<void, StorageError>, failure: string) =>
+      work.pipe(
+        Effect.catch((error) => Effect.logError(failure, error)),
+        Effect.delay(options.cleanIntervalMs ?? 30_000),
+        Effect.forever,
+        Effect.forkScoped
+      )
+    yield* repeat(cleaned("due"), "retention or compaction failed")
+    const erasure = new RocksErasure(log, options.directory)
+    const erasing = (run: () => Promise<void>) => Effect.tryPromise({ try: run, catch: failed("rebuilding the database") })
+    const erasingIfDue = erasing(() => erasure.eraseIfDue())
+    yield* repeat(erasingIfDue, "RocksDB still has deleted records in its files")
     const rewriting = <A>(run: () => Promise<A>) => Effect.tryPromise({ try: run, catch: failed("rewriting") })
     const rewriteAll = (rewrite: Rewrite) =>
       Effect.gen(function* () {
@@ -168,15 +174,23 @@ export const make = (given: Options<RocksEngineOptions>) =>
           }
         }
         if (!hasOldValues) return {}
-        yield* rewriting(() => requestRebuild(options.directory))
-        return { note: "RocksDB keeps the replaced records in its files until the node is restarted" }
+        yield* rewriting(() => erasure.request())
+        return yield* Effect.match(
+          erasing(() => erasure.erase()),
+          {
+            onSuccess: () => ({}),
+            onFailure: ({ message }) => ({
+              note: `RocksDB keeps the replaced records until a later attempt succeeds: ${message}`
+            })
+          }
+        )
       })
     const service: ShardEngineService = {
       name: "rocksdb",
       batchBytesMax: log.batchBytesMax,
       open: (id, wanted) => Effect.try({ try: () => log.open(id, wanted), catch: failed("opening a shard") }),
       list: Effect.sync(() => [...log.shardsByName.values()].map((shard) => shard.id)),
-      remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: failed("removing a shard") }),
+      remove: (id) => Effect.tryPromise({ try: () => erasure.remove(id), catch: failed("removing a shard") }),
       clean: cleaned("all"),
       sync: Effect.tryPromise({ try: () => log.settled(), catch: failed("syncing") }),
       fenced: () => log.error,

@@ -1,4 +1,15 @@
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs"
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync
+} from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
@@ -6,12 +17,12 @@ import { captureAlone, IsDeletedShard } from "@effectmq/storage/ports/EngineBack
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { afterAll, afterEach, expect, it } from "vitest"
-import type { Rocks, RocksWriter } from "../src/engines/rocks/RocksDatabase.js"
+import { afterAll, afterEach, expect, it, vi } from "vitest"
 import { encodeShard, shardKey, shardKeys } from "../src/engines/rocks/RocksKeys.js"
 import { loadShards } from "../src/engines/rocks/RocksLoad.js"
 import { RocksLog } from "../src/engines/rocks/RocksLog.js"
 import type { RocksShard } from "../src/engines/rocks/RocksShard.js"
+import type { RocksStore } from "../src/engines/rocks/RocksStore.js"
 import { suite } from "@effectmq/testing/EngineSuite"
 import { append, plainOptions, readAll, type Running, run, start } from "./Support.js"
 
@@ -114,17 +125,87 @@ it("copies a shard that awaits its removal without its records", async () => {
   expect(await readAll(kept)).toMatchObject([{ value: "secret of kept" }])
 })
 
-it("erases removed shards from its files at a start that finds the file `rebuild`", async () => {
+/** Stores a record of the tenant `acme`, and then removes its only shard. */
+const addAndRemoveTenant = async ({ engine }: Running) => {
+  const shard = await run(engine.open({ tenant: "acme~2", topic: "orders", partition: 0 }, plainOptions))
+  await append(shard, [{ key: "k", value: "secret of acme" }])
+  await run(engine.remove(shard.id))
+}
+
+const isErased = (directory: string) => !existsSync(join(directory, "rebuild"))
+const erased = (directory: string) => vi.waitUntil(() => isErased(directory), { timeout: 20_000 })
+
+it("erases a removed tenant from its files while another one writes, trims and reads", async () => {
+  const directory = temporary()
+  const layer = RocksEngine.layer({ directory, witnessPath: join(temporary(), "witness"), cleanIntervalMs: 5, tailBytesMax: 0 })
+  running = await start(layer)
+  const [kept, trimmed] = [await running.open("kept"), await running.open("trimmed")]
+  const values = Array.from({ length: 30 }, (_, index) => `${index}`.padEnd(100_000))
+  for (const value of values) await append(kept, [{ key: "k", value }])
+  await run(running.engine.remove((await running.open("one-of-several")).id))
+  expect(isErased(directory)).toBe(true)
+  await addAndRemoveTenant(running)
+  expect(filesWith(directory, "secret of acme")).not.toEqual([])
+  const reading = (async () => {
+    while (!isErased(directory)) expect((await run(kept.read(3, { bytesMax: 1 }))).nextOffset).toBe(4)
+  })()
+  while (!isErased(directory)) {
+    values.push(`later ${values.length}`)
+    await append(kept, [{ key: "k", value: values.at(-1) }])
+    await run(trimmed.trim(await append(trimmed, [{ key: "k", value: "last" }])))
+  }
+  await reading
+  expect(filesWith(directory, "secret of acme")).toEqual([])
+  await running.close()
+  running = await start(layer)
+  expect((await readAll(await running.open("kept"))).map(({ value }) => value)).toEqual(values)
+  expect(await readAll(await running.open("trimmed"))).toMatchObject([{ offset: values.length - 31 }])
+})
+
+it("erases a removed tenant after a restart, and lets a backup finish first", async () => {
   const directory = temporary()
   running = await start(RocksEngine.layer({ directory }))
-  for (const name of ["deleted", "kept"]) await append(await running.open(name), [{ key: "k", value: `secret of ${name}` }])
-  await Effect.runPromise(running.engine.remove((await running.open("deleted")).id))
-  expect(filesWith(directory, "secret of deleted")).not.toEqual([])
-  writeFileSync(join(directory, "rebuild"), "")
+  await append(await running.open("kept"), [{ key: "k", value: "kept" }])
+  await addAndRemoveTenant(running)
   await running.close()
-  running = await start(RocksEngine.layer({ directory }))
-  expect(filesWith(directory, "secret of deleted")).toEqual([])
-  expect(await readAll(await running.open("kept"))).toMatchObject([{ value: "secret of kept" }])
+  running = await start(RocksEngine.layer({ directory, cleanIntervalMs: 50 }))
+  const [{ backup = Effect.die("no backups") }, kept] = [running.engine, await running.open("kept")]
+  await Effect.gen(function* () {
+    const files = yield* backup
+    yield* Effect.promise(() => vi.waitUntil(() => existsSync(join(directory, "copy", "CURRENT")), { timeout: 20_000 }))
+    for (let index = 0; index < 20; index++) yield* Effect.promise(() => append(kept, [{ key: "k", value: "later" }]))
+    expect(isErased(directory)).toBe(false)
+    expect(yield* Stream.runCollect(files)).toHaveLength(1)
+  }).pipe(Effect.scoped, Effect.runPromise)
+  await erased(directory)
+  expect(filesWith(directory, "secret of acme")).toEqual([])
+  expect(await readAll(kept)).toHaveLength(21)
+})
+
+it("opens a whole database after a crash at any step of the exchange for its copy", async () => {
+  const [former, copy] = [temporary(), temporary()]
+  for (const directory of [former, copy]) {
+    running = await start(RocksEngine.layer({ directory }))
+    await append(await running.open("a"), [{ key: "k", value: directory }])
+    await running.close()
+  }
+  const others = (directory: string) => readdirSync(directory).filter((name) => name !== "CURRENT")
+  const renames = [
+    ...["CURRENT", ...others(former)].map((name) => [name, `replaced/${name}`]),
+    ["copy", "incoming"],
+    ...[...others(copy), "CURRENT"].map((name) => [`incoming/${name}`, name])
+  ]
+  for (let count = 0; count <= renames.length; count++) {
+    const directory = temporary()
+    cpSync(former, directory, { recursive: true })
+    cpSync(copy, join(directory, "copy"), { recursive: true })
+    mkdirSync(join(directory, "replaced"))
+    for (const [from, to] of renames.slice(0, count)) renameSync(join(directory, from), join(directory, to))
+    running = await start(RocksEngine.layerOnDemand({ directory }))
+    expect(await readAll(await running.open("a"))).toMatchObject([{ value: count === 0 ? former : copy }])
+    await running.close()
+    expect(filesWith(directory, count === 0 ? copy : former)).toEqual([])
+  }
 })
 
 it("has a scrub that finds a damaged block", async () => {
@@ -181,7 +262,7 @@ it("loads more shards than a call can have arguments", async () => {
     close: () => {}
   })
   const options = { ...small, gatheredBytesMax: 4096, syncIntervalMs: 100 }
-  const log = new RocksLog({ iterator } as unknown as Rocks, {} as RocksWriter, options, () => 0)
+  const log = new RocksLog({ iterator } as unknown as RocksStore, options, () => 0)
   await loadShards(log)
   expect(log.nextShardNumber).toBe(130_001)
 })

@@ -8,7 +8,7 @@ import {
   batchRecordCount,
   sealBatch
 } from "@effectmq/schemas/record/RecordBatch"
-import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString, tenantOf } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { encryptedCompression, isEncryptedBatch } from "./Envelope.js"
 import type { KeyringService } from "./Keyring.js"
@@ -23,7 +23,7 @@ export class ShardCipher implements BatchCipher {
     private readonly keyring: KeyringService,
     id: ShardId
   ) {
-    this.tenant = id.tenant.split("~")[0]
+    this.tenant = tenantOf(id)
     this.context = Buffer.from(shardIdToString(id))
   }
 

@@ -30,13 +30,16 @@ interface Batch {
   write(options: { readonly sync: boolean }): Promise<void>
 }
 
+export interface RocksReader {
+  iterator(options: RangeOptions): RocksIterator
+}
+
 /** What is used of the package, which has no types. */
-export interface Rocks {
+interface Rocks extends RocksReader {
   /** By which another thread finds the open database. */
   readonly handle: bigint
   open(): Promise<void>
   close(): Promise<void>
-  iterator(options: RangeOptions): RocksIterator
   batch(): Batch
   clear(range: RangeOptions): Promise<void>
 }
@@ -100,7 +103,7 @@ const writerThread = (load: NodeJS.Require): void => {
 }
 
 /** Writes to an open database, one call at a time. */
-export class RocksWriter {
+class RocksWriter {
   #settle: ((error: Error | undefined) => void) | undefined
   #ended: Error | undefined
 
@@ -140,6 +143,13 @@ export interface RocksDatabaseOptions {
   readonly directory: string
   /** Memory for blocks that were read. */
   readonly cacheBytes: number
+  /** Memory for rows that are not in a table file yet. By default, the budget decides. */
+  readonly tableBytes?: number
+}
+
+export interface OpenRocks {
+  readonly database: Rocks
+  readonly writer: RocksWriter
 }
 
 const install = `needs the package ${rocksPackage}: npm install ${rocksPackage}@${rocksVersion} (it has binaries for Linux on x64 with glibc 2.34 and macOS on arm64)`
@@ -169,23 +179,21 @@ export const isDamageText = (text: string): boolean =>
   /corrupt|no such file.*(\.sst|\.blob|MANIFEST)|existing log file/i.test(text)
 
 /** By default, RocksDB keeps two tables of 64 MiB in memory. The binding accepts another size only together with a style of compaction. */
-const memtableOptions = ({ of }: Budget = noBudget) => {
+const memtableOptions = ({ budget = noBudget, tableBytes }: RocksDatabaseOptions) => {
   const usualBytes = 128 * 1024 * 1024
-  const memtableMemoryBudget = of.rocksTables.capped(usualBytes)
+  const memtableMemoryBudget = budget.of.rocksTables.capped(tableBytes ?? usualBytes)
   return memtableMemoryBudget < usualBytes ? { compaction: "level", memtableMemoryBudget } : {}
 }
 
 /** Opens the database of a directory, making it where there is none. Rejects with `StorageError`. */
-export const openRocks = async (
-  options: RocksDatabaseOptions
-): Promise<{ readonly database: Rocks; readonly writer: RocksWriter }> => {
+export const openRocks = async (options: RocksDatabaseOptions): Promise<OpenRocks> => {
   const { module, path } = load()
   const database = new module.RocksLevel(options.directory, {
     createIfMissing: true,
     keyEncoding: "buffer",
     valueEncoding: "buffer",
     cacheSize: options.cacheBytes,
-    ...memtableOptions(options.budget),
+    ...memtableOptions(options),
     compression: false,
     walCompression: false
   })

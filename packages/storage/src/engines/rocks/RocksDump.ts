@@ -14,10 +14,11 @@ import { type BackupFile, fileOfBytes, IsDeletedShard, type PreparedBackup } fro
 import * as NodeDisk from "../../disk/NodeDisk.js"
 import type { StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
-import type { Rocks, RocksIterator, RocksWriter } from "./RocksDatabase.js"
+import type { RocksIterator, RocksReader } from "./RocksDatabase.js"
 import { decodeShard, encodeShard, isRecordKey, isShardKey, shardNumberOf } from "./RocksKeys.js"
 import type { RocksLog } from "./RocksLog.js"
 import type { RocksShard } from "./RocksShard.js"
+import type { RocksStore } from "./RocksStore.js"
 import { RocksWrites } from "./RocksWrites.js"
 
 const folder = "dump"
@@ -57,7 +58,7 @@ const unreadable = (cause: unknown) =>
   definiteError({ reason: "io", message: `copying the RocksDB database: ${(cause as Error).message}`, cause })
 
 export const dump = (
-  database: Rocks,
+  database: RocksReader,
   emptied: Emptied = new Map()
 ): Effect.Effect<Stream.Stream<BackupFile, StorageError>, StorageError, Scope.Scope> =>
   Effect.acquireRelease(Effect.try({ try: () => database.iterator(allKeys), catch: unreadable }), (iterator) =>
@@ -95,11 +96,11 @@ export const prepareDump = (log: RocksLog): Effect.Effect<PreparedBackup, never,
 export const hasDump = (directory: string): boolean => existsSync(join(directory, folder))
 
 /** Moves a restored dump into the database. After a crash it continues with the files that are left. */
-export const loadDump = async (directory: string, writer: RocksWriter): Promise<void> => {
+export const loadDump = async (directory: string, store: RocksStore): Promise<void> => {
   if (!hasDump(directory)) return
   const from = join(directory, folder)
   for (const name of await readdir(from)) {
-    await writer.write(new Uint8Array(await readFile(join(from, name))).buffer, true)
+    await store.write(new Uint8Array(await readFile(join(from, name))).buffer, true)
     await rm(join(from, name))
   }
   await rm(from, { recursive: true })

@@ -38,7 +38,7 @@ export const loadShards = async (log: RocksLog): Promise<void> => {
     shard.start = startOffset
     shard.cleanEnd = cleanEnd
     shard.end = startOffset
-    log.shardsByName.set(name, shard)
+    log.add(name, shard)
     shardsByNumber.set(shard.number, shard)
     return true
   })

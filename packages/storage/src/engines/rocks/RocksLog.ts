@@ -10,7 +10,7 @@
 import { type ProcessCache, registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { shardIdFromString, shardIdToString, tenantOf } from "@effectmq/schemas/ShardId"
 import { inFlightBytesFor, type Reserve } from "../../disk/DiskReserve.js"
 import { retains, type ReadOptions, type ReadResult, type ShardOptions } from "../../Shard.js"
 import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
@@ -20,10 +20,10 @@ import { removedError } from "../../shards/BaseShard.js"
 import type { EngineWitness } from "../../disk/EngineWitness.js"
 import { guard } from "../../shards/guard.js"
 import { retentionCut } from "../../shards/Retention.js"
-import type { Rocks, RocksWriter } from "./RocksDatabase.js"
 import { batchKey, encodeRun, encodeShard, encodeSyncCount, type Run, runKey, shardKey, syncKey } from "./RocksKeys.js"
 import { findTimestamp, readStored } from "./RocksReads.js"
 import { type RocksEntry, type RocksHost, RocksShard } from "./RocksShard.js"
+import type { RocksStore } from "./RocksStore.js"
 import { RocksWrites } from "./RocksWrites.js"
 
 export interface RocksLogOptions {
@@ -68,6 +68,7 @@ export class RocksLog implements RocksHost, ProcessCache {
   witness: EngineWitness | undefined
   error: StorageError | undefined
   gatheredBytes = 0
+  readonly #shardCountsByTenant = new Map<string, number>()
   #entries: Array<RocksEntry> = []
   /** Shards that are new or whose start has moved. */
   #changed = new Set<RocksShard>()
@@ -84,8 +85,7 @@ export class RocksLog implements RocksHost, ProcessCache {
   #pauses = 0
 
   constructor(
-    readonly database: Rocks,
-    readonly writer: RocksWriter,
+    readonly database: RocksStore,
     /** May change: each is looked at when it is needed. */
     public options: RocksLogOptions,
     readonly now: () => number,
@@ -114,9 +114,25 @@ export class RocksLog implements RocksHost, ProcessCache {
       throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (this.error !== undefined) throw this.error
     const shard = new RocksShard(this, id, this.nextShardNumber++, options)
-    this.shardsByName.set(name, shard)
+    this.add(name, shard)
     this.moved(shard, undefined)
     return shard
+  }
+
+  add(name: string, shard: RocksShard): void {
+    this.shardsByName.set(name, shard)
+    this.#count(shard.id, 1)
+  }
+
+  /** Whether the shard exists, and its tenant has no other one in any shard group. */
+  isLastOfTenant(id: ShardId): boolean {
+    return this.#shardCountsByTenant.get(tenantOf(id)) === 1 && this.shardsByName.has(shardIdToString(id))
+  }
+
+  #count(id: ShardId, change: number): void {
+    const count = (this.#shardCountsByTenant.get(tenantOf(id)) ?? 0) + change
+    if (count === 0) this.#shardCountsByTenant.delete(tenantOf(id))
+    else this.#shardCountsByTenant.set(tenantOf(id), count)
   }
 
   /** Removes a shard; resolves when that is durable. */
@@ -127,6 +143,7 @@ export class RocksLog implements RocksHost, ProcessCache {
     shard.removed = true
     this.cleanings.count++
     this.shardsByName.delete(name)
+    this.#count(id, -1)
     this.#removed.push(shard.number)
     return this.settled()
   }
@@ -247,7 +264,7 @@ export class RocksLog implements RocksHost, ProcessCache {
       const growing = this.#gather(writes, entries)
       if (sync || writes.count === 0) writes.put(syncKey, encodeSyncCount(sync ? ++this.syncCount : this.syncCount))
       try {
-        await this.writer.write(writes.encode(), sync)
+        await this.database.write(writes.encode(), sync)
       } catch (cause) {
         this.#fence(cause as Error, group)
         return
@@ -458,7 +475,6 @@ export class RocksLog implements RocksHost, ProcessCache {
     if (this.error === undefined && !isRefused) await this.settled().catch(() => undefined)
     this.#end(definiteError({ reason: "closed", message: "the storage engine was closed" }), { entries: [], told: [] })
     await this.#writing
-    await this.writer.close()
     await this.database.close()
   }
 }

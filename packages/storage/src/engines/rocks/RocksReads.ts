@@ -6,7 +6,7 @@ import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/Re
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, offsetInBatch } from "../../shards/BatchTail.js"
-import type { RangeOptions, Rocks } from "./RocksDatabase.js"
+import type { RangeOptions, RocksReader } from "./RocksDatabase.js"
 import { batchKey } from "./RocksKeys.js"
 import type { RocksShard } from "./RocksShard.js"
 
@@ -17,7 +17,7 @@ const filterBytesMax = 4 * 1024 * 1024
 
 /** Visits keys and values in order until `visit` says false; true where it never did. */
 export const scan = async (
-  database: Rocks,
+  database: RocksReader,
   range: RangeOptions,
   visit: (key: Buffer, value: Buffer) => boolean
 ): Promise<boolean> => {
@@ -33,9 +33,21 @@ export const scan = async (
   }
 }
 
+/** Reads a few rows of the whole database with an iterator of their own. `next` is where the next step begins, if there were any. */
+export const readStep = async (database: RocksReader, from: Buffer) => {
+  const iterator = database.iterator({ gte: from, lt: Buffer.of(0xff), highWaterMarkBytes: pieceBytes / 2 })
+  try {
+    const rows = await inThreadPool("read", () => iterator.nextv(pieceCount))
+    const last = rows.at(-1)
+    return { rows, next: last && Buffer.concat([last[0], Buffer.of(0)]) }
+  } finally {
+    await iterator.close()
+  }
+}
+
 /** Batches that hold `from` or later and end before `limit`; where there is nothing to be found, `nextOffset` says how far it was looked. */
 export const readStored = async (
-  database: Rocks,
+  database: RocksReader,
   shardNumber: number,
   from: number,
   limit: number,
@@ -67,7 +79,7 @@ export const readStored = async (
 }
 
 /** First offset whose record is not older; the committed offset where there is none. */
-export const findTimestamp = async (database: Rocks, shard: RocksShard, timestampMs: number): Promise<number> => {
+export const findTimestamp = async (database: RocksReader, shard: RocksShard, timestampMs: number): Promise<number> => {
   const { committed } = shard
   for (const run of shard.runs) {
     if (run.maxTimestampMs < timestampMs || run.endOffset <= shard.start) continue

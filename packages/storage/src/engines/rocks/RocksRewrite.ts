@@ -1,5 +1,5 @@
 /**
- * A `Rewrite` of one shard of the RocksDB engine. Each batch keeps its key. The old values stay in RocksDB's files: see `RocksRebuild`.
+ * A `Rewrite` of one shard of the RocksDB engine. Each batch keeps its key. The old values stay in RocksDB's files: see `RocksErasure`.
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Rewrite } from "../../ports/Rewrite.js"
