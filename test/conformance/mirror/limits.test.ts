@@ -1,9 +1,9 @@
 /**
- * A mirror whose source has a topic at the limit of partitions, or beyond it.
+ * A mirror at its limits: the partitions of a topic, and the quotas of its tenant.
  */
 import { limits } from "@effectmq/metadata/core/limits"
 import { expect, it, onTestFinished } from "vitest"
-import { Broker } from "../../support/MirrorSites.js"
+import { Broker, caughtUp, expectEqualLogs } from "../../support/MirrorSites.js"
 import { startSource } from "../../support/ScriptedSource.js"
 import { until } from "../../support/Until.js"
 
@@ -27,4 +27,32 @@ it("refuses a topic with too many partitions at once, and fails over the largest
   await target.admin("POST", "mirrors/old/failover", {})
   await target.shows("old", /"state":"promoted"/)
   expect((await target.admin("GET", "mirrors/old")).topics).toMatchObject([{ partitions: partitionsMax, state: "promoted" }])
+})
+
+it("holds a mirror to the rate and the stored bytes of its tenant, and counts what it copies", { timeout: 60_000 }, async () => {
+  const [source, target] = await Promise.all([Broker.start(), Broker.start()])
+  onTestFinished(async () => void (await Promise.all([source.remove(), target.remove()])))
+  const usage = () => target.admin("GET", "tenants/default/usage")
+  const produce = async (count: number) => {
+    for (let index = 0; index < count; index++) await source.produce("orders", 0, [..."0123456789"])
+  }
+  await source.createTopic("orders")
+  await produce(100)
+
+  await target.admin("PUT", "tenants/default", { publishMessagesPerSecondMax: 5 })
+  await target.admin("PUT", "mirrors/old", { brokers: [source.address], topics: ["*"], groups: [] })
+  await until(async () => (await usage()).throttledPublishes >= 20, "the mirror has been slowed twice")
+  expect((await usage()).messagesIn).toBeLessThan(500)
+  await target.admin("PUT", "tenants/default", { publishMessagesPerSecondMax: null })
+  await caughtUp(source, target, "orders")
+  expect((await usage()).messagesIn).toBe(1000)
+
+  await target.admin("PUT", "tenants/default", { storedBytesMax: 1000 })
+  await target.shows("old", /see its quota storedBytesMax/)
+  await produce(1)
+  const { refusedPublishes } = await usage()
+  await until(async () => (await usage()).refusedPublishes > refusedPublishes + 2, "the mirror has tried again")
+  expect((await usage()).messagesIn).toBe(1000)
+  await target.admin("PUT", "tenants/default", { storedBytesMax: null })
+  await expectEqualLogs(source, target, "orders")
 })

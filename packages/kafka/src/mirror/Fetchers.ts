@@ -219,9 +219,10 @@ export class Fetchers {
       const all = this.assignmentsByBroker.get(brokerKey)
       if (all === undefined) break
       const nowMs = performance.now()
-      const due = nowMs < this.notBeforeMs ? [] : this.dueOf(all, nowMs)
+      const pauseMs = Math.max(this.notBeforeMs - nowMs, context.quota.waitMs())
+      const due = pauseMs > 0 ? [] : this.dueOf(all, nowMs)
       if (due.length === 0) {
-        await this.pauses.sleep(Math.min(Math.max(this.notBeforeMs - nowMs, 0) || 100, 1000))
+        await this.pauses.sleep(Math.min(pauseMs || 100, 1000))
         continue
       }
       // The first partitions of a request can fill the response, so they take turns.
@@ -247,13 +248,15 @@ export class Fetchers {
   }
 
   private dueOf(all: ReadonlyArray<Assignment>, nowMs: number): ReadonlyArray<Assignment> {
+    const quotaRefusal = this.context.quota.refusal()
     return all.filter(({ copy }) => {
       const { index, isClosed, topic } = copy.partition
       if (copy.isBusy || copy.isVerifying || isClosed || copy.retryAtMs > nowMs) return false
       if (this.stopsByTopicId.has(topic.topicId)) return false
       const state = this.context.copiedTopics().get(topic.name)?.state
       if (state === undefined || !isCopyable(state) || isUndecided(state, index)) return false
-      const refusal = this.context.refusalTo(`write the topic ${topic.name}`, (permissions) => mayCopyInto(permissions, topic))
+      const refusal =
+        quotaRefusal ?? this.context.refusalTo(`write the topic ${topic.name}`, (permissions) => mayCopyInto(permissions, topic))
       if (refusal !== undefined) this.fail(copy, new Error(refusal))
       return refusal === undefined
     })
@@ -261,7 +264,7 @@ export class Fetchers {
 
   /** Returns the bytes of the records in the response. */
   private async fetch(due: ReadonlyArray<Assignment>): Promise<number> {
-    const { options, source } = this.context
+    const { options, quota, source } = this.context
     const connection = await source.connectionTo(due[0].leader, "fetch")
     const wanted: Array<Wanted> = []
     for (const assignment of due) {
@@ -274,7 +277,9 @@ export class Fetchers {
     if (wanted.length === 0) return 0
     await this.readHistories(connection, wanted)
     const allBytesMax = this.context.memory.capped(budgetBytes)
-    const share = Math.min(allBytesMax, options.bytesPerSecondMax ?? allBytesMax) / Math.max(this.fetchingBrokers.size, 1)
+    const share =
+      Math.min(allBytesMax, options.bytesPerSecondMax ?? allBytesMax, quota.fetchBytesMax()) /
+      Math.max(this.fetchingBrokers.size, 1)
     const answers = await request(connection, wanted, {
       maxBytes: Math.ceil(Math.min(responseBytesMax, share)),
       maxWaitMs: this.verifyingOn === connection ? waitMsWhileVerifying : waitMs

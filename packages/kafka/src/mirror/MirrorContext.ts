@@ -26,6 +26,7 @@ import type { AwsIdentity } from "../client/iamTokens.js"
 import { Login } from "../client/Login.js"
 import { referenceIn } from "./core/options.js"
 import { type MirrorHost, messageOf } from "./MirrorHost.js"
+import { MirrorQuota } from "./MirrorQuota.js"
 import { reservedLengthOf } from "./StateBudget.js"
 import { SourceCluster, type SourceMetadata } from "./source/SourceCluster.js"
 
@@ -83,6 +84,7 @@ export const isCopyable = ({ stopped, unchecked }: MirroredTopic): boolean => st
 
 export class MirrorContext {
   readonly source: SourceCluster
+  readonly quota: MirrorQuota
   isClosed = false
   private readonly actor: Actor | undefined
   private listed: { readonly version: number; readonly byName: ReadonlyMap<string, CopiedTopic> } | undefined
@@ -97,6 +99,7 @@ export class MirrorContext {
     const { name, tenant } = identity
     const { user } = options
     this.source = sourceOf(host, name, options)
+    this.quota = new MirrorQuota(() => host.accounts?.of(tenant))
     const subject = { principal: { tenant, user, superuser: false }, clientId: `$mirror/${name}`, address: "" }
     this.actor = user === undefined ? undefined : new Actor(host.rights, subject)
   }

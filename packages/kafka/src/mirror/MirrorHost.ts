@@ -9,6 +9,7 @@ import type { Dial } from "@effectmq/network/Dial"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { JobReport } from "@effectmq/schemas/metadata/SourceJob"
+import type { TenantAccounts } from "@effectmq/security/accounts/TenantAccounts"
 import type { RightsPorts } from "@effectmq/security/login/Rights"
 import type * as Effect from "effect/Effect"
 import type { GroupsService } from "../groups/Groups.js"
@@ -47,6 +48,7 @@ export interface MirrorHost extends KafkaParts {
   readonly settings: Live<Settings>
   readonly jobReports: JobReports
   readonly rights: RightsPorts
+  readonly accounts: TenantAccounts | undefined
   readonly dial: Dial
   readonly copySchemas: CopySchemas
   readonly copiedBytes: Counter

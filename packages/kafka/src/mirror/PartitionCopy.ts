@@ -297,6 +297,7 @@ export class PartitionCopy {
     await this.epochs.beforeAppend(this.partition, fresh, fetched)
     if (!this.context.isCopying) return
     await appendAtOffsets(this.partition, dense)
+    this.context.quota.copied(fresh)
     storeOutputIds?.()
     this.position = reached
     if (this.link !== undefined && fresh.length > 0) this.link.commonEnd = reached

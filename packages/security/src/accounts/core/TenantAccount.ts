@@ -121,11 +121,16 @@ export class TenantAccount {
     const { storedBytesMax } = this.quota()
     if (storedBytesMax === undefined) return undefined
     if (this.storedBytes + this.unmeasuredBytes + this.elsewhere.storedBytes < storedBytesMax) {
-      this.unmeasuredBytes += addedBytes
+      this.stored(addedBytes)
       return undefined
     }
     this.counts.refusedPublishes++
     return storageFull
+  }
+
+  /** These bytes count as stored until the next measurement. */
+  stored(addedBytes: number): void {
+    this.unmeasuredBytes += addedBytes
   }
 
   measured(storedBytes: number): void {

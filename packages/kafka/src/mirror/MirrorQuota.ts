@@ -1,0 +1,41 @@
+/**
+ * Holds a mirror to the quotas of its tenant. Copied records count as publishes. A mirror cannot leave a record out, so it waits instead.
+ */
+import { systemTime } from "@effectmq/runtime/clock/Time"
+import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
+
+export class MirrorQuota {
+  /** The mean size of the records that were copied last. Until there are any, they are taken to be small. */
+  private recordBytes = 16
+
+  /** `account` returns undefined in a composition without quotas. */
+  constructor(private readonly account: () => TenantAccount | undefined) {}
+
+  /** How long the tenant's rates forbid another fetch. */
+  waitMs(): number {
+    return this.account()?.rate.take(systemTime.nowMs(), 0, 0) ?? 0
+  }
+
+  /** About one second of the tenant's rates. A larger response would hold up the tenant's other publishers for longer. */
+  fetchBytesMax(): number {
+    const { bytesPerSecond = 0, messagesPerSecond = 0 } = this.account()?.rate.limits ?? {}
+    return Math.min(...[bytesPerSecond, messagesPerSecond * this.recordBytes].filter((bytes) => bytes > 0))
+  }
+
+  /** Returns the reason if the tenant may store nothing more. */
+  refusal(): string | undefined {
+    return this.account()?.storageRefusal(0)
+  }
+
+  copied(batches: ReadonlyArray<Uint8Array>): void {
+    const account = this.account()
+    const count = batches.reduce((sum, batch) => sum + batchRecordCount(batch), 0)
+    if (account === undefined || count === 0) return
+    const bytes = batches.reduce((sum, { length }) => sum + length, 0)
+    this.recordBytes = bytes / count
+    account.received(count, bytes)
+    account.stored(bytes)
+    if (account.rate.take(systemTime.nowMs(), count, bytes) > 0) account.counts.throttledPublishes += count
+  }
+}
