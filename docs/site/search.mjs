@@ -23,9 +23,9 @@ export const miniSearch = {
     boostDocument: (id, _term, { titles }) => {
       const weights = [
         [/^\/(docs\/(adr|architecture|contributing)\/|CHANGELOG|CONTRIBUTING)/, 0.001],
-        [/^\/docs\/(reference\/(api\/|upgrades)|README)/, 0.1],
+        [/^\/docs\/(reference\/api\/|README)/, 0.1],
         [/^\/docs\/how-to\/(install|settings|mqtt-devices|rights|tls|retries|consumer-groups|dashboard|cluster)\./, 3],
-        [/^\/docs\/(how-to|concepts)\//, 1.5]
+        [/^\/docs\/(how-to\/|concepts\/|reference\/upgrades)/, 1.5]
       ]
       const isTopOfPage = titles.length === 0
       return (weights.find(([pattern]) => pattern.test(id))?.[1] ?? 1) * (isTopOfPage ? 1.8 : 1)
@@ -57,7 +57,7 @@ const searchesByPage = {
   "how-to/kubernetes": ["kubernetes", "helm"],
   "how-to/backup": ["backup"],
   "how-to/probes": ["prometheus", "health check"],
-  "how-to/upgrading": ["upgrade"],
+  "reference/upgrades": ["upgrade"],
   "how-to/python": ["python"],
   "reference/schemas": ["schema registry"]
 }

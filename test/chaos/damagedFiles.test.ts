@@ -1,5 +1,5 @@
 /**
- * The procedures and promises of docs/reference/damage-detection.md that take several nodes, with the commands of that page.
+ * The procedures and promises of docs/how-to/damaged-files.md that take several nodes, with the commands of that page.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync } from "node:fs"
 import { join } from "node:path"
@@ -11,7 +11,7 @@ const nodeIds = [1, 2, 3]
 const waitMsMax = 120_000
 
 const startCluster = async (): Promise<Runbook> => {
-  const book = new Runbook("docs/reference/damage-detection.md")
+  const book = new Runbook("docs/how-to/damaged-files.md")
   await book.prepare(nodeIds, nodeIds, { "cluster.groupsPerNode": 1 })
   for (const nodeId of nodeIds) book.launch(nodeId)
   await book.serving(nodeIds, ["online"])

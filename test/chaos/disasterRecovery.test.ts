@@ -11,7 +11,7 @@ import { filesBelow, keyFileWith, marker, newMasterKey, revealing } from "../sup
 import { Runbook } from "../support/Runbook.js"
 import { until } from "../support/Until.js"
 
-const pages = ["docs/how-to/disaster-recovery.md", "docs/reference/recovery.md", "docs/how-to/change-addresses.md"]
+const pages = ["docs/how-to/disaster-recovery.md", "docs/how-to/nodes.md"]
 const partitions = [0, 1, 2, 3, 4, 5]
 const waitMsMax = 90_000
 
@@ -198,7 +198,7 @@ it("all nodes move to new addresses at once", async () => {
     book.configure(nodeId, { "cluster.rpc.port": await book.portOf(`new-${nodeId}`) })
     addresses.push(book.address(nodeId, "cluster.rpc"))
   }
-  await followAll(book, "Restart with the new addresses")
+  await followAll(book, "Change the addresses of all nodes")
   await expect
     .poll(async () => (await book.serving(nodeIds, ["online"])).nodes.map(({ address }) => address), { timeout: waitMsMax })
     .toEqual(addresses)

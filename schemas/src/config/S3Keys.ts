@@ -57,7 +57,7 @@ export const s3Keys = {
     doc: "Size of the disk cache, in `data.dir`, for data read from the bucket. 0 disables it."
   }),
   "storage.azure.container": optionalText({
-    doc: "Container of Azure Blob Storage that takes the place of `storage.s3.bucket`; it must exist. See [Azure](../how-to/azure.md)."
+    doc: "Container of Azure Blob Storage that takes the place of `storage.s3.bucket`; it must exist. See [Azure](../how-to/s3.md#azure-blob-storage)."
   }),
   "storage.azure.endpoint": optionalText({ doc: "Address of the account, such as `https://ACCOUNT.blob.core.windows.net`." }),
   "storage.azure.prefix": optionalText({ doc: "Folder in the container. Two clusters must not share one. Unset: its root." }),

@@ -2,7 +2,7 @@
  * Keeps a node whose whole data directory was replaced by an older copy from helping others to forget what it had acknowledged.
  *
  * Such a directory is consistent in itself, so only other nodes can tell. Each node counts generations on its disk and reports them, and the
- * others store what they have seen. See docs/reference/damage-detection.md.
+ * others store what they have seen. See docs/how-to/damaged-files.md.
  *
  * Storing a generation also probes the disk. While that write or any other call hangs, the node drops its links as a rolled-back node does.
  * Otherwise its heartbeats would keep it from being fenced, and it would be given groups that it cannot serve.

@@ -1,5 +1,5 @@
 /**
- * The spans of a sampled message, named as OpenTelemetry's conventions for messaging have it. docs/reference/spans.md lists them.
+ * The spans of a sampled message, named as OpenTelemetry's conventions for messaging have it. docs/how-to/tracing.md lists them.
  *
  * The trace context travels in the message's header `traceparent`, so it passes logs, nodes and protocols as any header does.
  */

@@ -8,6 +8,7 @@ export const limits = {
   groupsMax: 10_000,
   /** For topics that choose their replicas. Each costs its owner memory. This is a default. */
   dedicatedGroupsPerNodeMax: 16,
+  /** More replicas would slow down every write, and seven already survive the loss of three. */
   replicasMax: 7,
   /** A default: see `ConfiguredLimits`. */
   tenantsMax: 10_000,
@@ -17,6 +18,7 @@ export const limits = {
   partitionsPerTopicMax: 1_024,
   /** Mirrors exchange the offsets and histories of all partitions of a topic in one Kafka string, which holds 32,767 bytes. */
   partitionsPerMirroredTopicMax: 1_024,
+  /** This is more than the number of topic configs that the broker knows. */
   settingsPerTopicMax: 64,
   /** Engines that a topic was in before, and may still be moved from. */
   formerEnginesMax: 16,
@@ -28,7 +30,7 @@ export const limits = {
   bansMax: 100_000,
   /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. A default, too. */
   amqpDefinitionsMax: 1_200_000,
-  /** Of the arguments of one of them, as text. */
+  /** Limits the arguments of one such object as text. It is stored in one entry of the log, and in the memory of every node. */
   amqpArgumentsLengthMax: 65_536,
   /** This is the default limit on one tenant's Kafka quotas and groups with configs. See `TenantShare`. */
   configsMax: 200_000,
