@@ -1,2 +1,7 @@
-export const folder: string
-export function apiReference(): Map<string, string>
+export const listPath: string
+export function exportList(): string
+export function supportedExports(): ReadonlyArray<{
+  readonly path: string
+  readonly values: ReadonlyArray<string>
+  readonly types: ReadonlyArray<string>
+}>

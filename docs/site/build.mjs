@@ -8,6 +8,7 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { npm, run } from "../../.ci/dependencies.mjs"
 import { deadLinksIn } from "./deadLinks.mjs"
+import { generatedPages } from "./generatedPages.mjs"
 import { hiddenContentIn } from "./hiddenContent.mjs"
 import { wrongHitsIn } from "./search.mjs"
 import { stagePages } from "./stagePages.mjs"
@@ -37,7 +38,7 @@ if (flags.some((flag) => flag !== "--serve" && flag !== "--check-layout"))
   fail("Usage: npm run docs:site [-- --serve | --check-layout]")
 
 rmSync(dist, { recursive: true, force: true })
-refuse("Dead links", stagePages(join(dist, "pages")))
+refuse("Dead links", stagePages(join(dist, "pages"), await generatedPages()))
 install()
 await (await import("vitepress")).build(here)
 refuse("Dead links", deadLinksIn(html))

@@ -22,9 +22,10 @@ const filesBelow = (folder) =>
 /** Matches code too, so that text in code is not taken for a link. */
 const linkPattern = /^ *```[\s\S]*?^ *```|`[^`\n]*`|\]\((?![a-z]+:)([^)\s#]+)(#[^)\s]*)?\)/gm
 
-/** Returns the links to files that do not exist. */
-export const stagePages = (folder) => {
-  const pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesBelow("docs").filter((path) => path.endsWith(".md"))]
+/** `generated` has texts by path, which add or replace pages. Returns the links to files that do not exist. */
+export const stagePages = (folder, generated) => {
+  const committed = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesBelow("docs").filter((path) => path.endsWith(".md"))]
+  const pages = [...new Set([...committed, ...generated.keys()])]
   const stagedPathOf = (page) => (page === "README.md" ? "index.md" : page)
   const deadLinks = []
 
@@ -51,12 +52,13 @@ export const stagePages = (folder) => {
   }
 
   for (const page of pages) {
-    const text = read(page)
+    const text = (generated.get(page) ?? read(page))
       .replace(/<img src="(.*?)".*? alt="(.*?)">/g, "![$2]($1)")
       .replace(linkPattern, (match, link, anchor = "") => {
         if (link === undefined) return match
         const target = posix.join(posix.dirname(page), link)
-        if (!target.startsWith("..") && existsSync(join(root, target))) return `](${publish(target, anchor)})`
+        if (generated.has(target) || (!target.startsWith("..") && existsSync(join(root, target))))
+          return `](${publish(target, anchor)})`
         deadLinks.push(`${page}: ${link}`)
         return match
       })

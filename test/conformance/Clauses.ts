@@ -1,5 +1,5 @@
 /**
- * The table of docs/contributing/mqtt-conformance.md and the titles of the tests, read so that they can be held against each other.
+ * The normative statements of MQTT, and the tests whose titles name them. The manual's site shows both as a table.
  *
  * In a title, `[MQTT3-x.y.z-n]` is the statement MQTT-x.y.z-n of 3.1.1 and `[MQTT5-x.y.z-n]` that of 5.0: both specifications
  * use the same numbers for different things.
@@ -9,43 +9,23 @@ import { fileURLToPath } from "node:url"
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
 
-export const page = "docs/contributing/mqtt-conformance.md"
-
-export interface Row {
+export interface Statement {
   /** For instance `MQTT5-3.1.0-1`. */
   readonly id: string
-  readonly says: string
-  readonly isForClients: boolean
-  /** Why no test shows it; "" where tests do, or where it is for clients. */
-  readonly instead: string
-  /** The names of the test files. */
-  readonly tests: ReadonlyArray<string>
+  readonly summary: string
+  /** Why the statement needs no test of the server, such as "for clients". */
+  readonly exemption: string | undefined
 }
 
-const rowPattern = /^\| MQTT-([0-9.]+-\d+) \| ([^|]+) \| ([^|]*) \|$/
-
-/** The rows of the page in their order. */
-export const rows = (): ReadonlyArray<Row> => {
-  let version = ""
-  const found: Array<Row> = []
-  for (const line of readFileSync(root + page, "utf8").split("\n")) {
-    if (line.startsWith("## ")) version = line === "## MQTT 3.1.1" ? "MQTT3" : line === "## MQTT 5.0" ? "MQTT5" : ""
-    const match = rowPattern.exec(line)
-    if (match === null) continue
-    const [, number = "", says = "", shown = ""] = match
-    const parts = shown.split("<br>").filter((part) => part !== "")
-    const tests = parts.filter((part) => part.endsWith(".test.ts"))
-    const rest = parts.filter((part) => !part.endsWith(".test.ts"))
-    found.push({
-      id: `${version}-${number}`,
-      says,
-      isForClients: rest.includes("*for clients*"),
-      instead: rest.filter((part) => part !== "*for clients*").join(" "),
-      tests
+/** mqttStatements.txt has one statement a line, with its fields separated by tabs. */
+export const statements = (): ReadonlyArray<Statement> =>
+  readFileSync(`${root}test/conformance/mqttStatements.txt`, "utf8")
+    .trimEnd()
+    .split("\n")
+    .map((line) => {
+      const [id = "", summary = "", exemption] = line.split("\t")
+      return { id, summary, exemption }
     })
-  }
-  return found
-}
 
 const folders = ["test/conformance/", "packages/mqtt/test/"]
 

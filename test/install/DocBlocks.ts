@@ -28,8 +28,8 @@ const blocksOf = (page: string): ReadonlyArray<DocBlock> => {
 
 export const docBlocks = (): ReadonlyArray<DocBlock> => {
   const pages = readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" }).filter((path) => path.endsWith(".md"))
-  // The API reference has declarations that the compiler wrote, not programs. The site has copies and installed packages.
-  const written = pages.filter((path) => !/^(reference\/api|site)\//.test(path))
+  // The site has copies and installed packages.
+  const written = pages.filter((path) => !path.startsWith("site/"))
   return ["README.md", ...written.map((path) => `docs/${path}`)].flatMap(blocksOf)
 }
 

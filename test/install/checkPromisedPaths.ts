@@ -3,10 +3,11 @@
  *
  * The API reference makes the promise. releasedExports.json has the names of the last release, and loses one only if the changelog says so.
  */
-import { readdirSync, readFileSync } from "node:fs"
+import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { expect } from "vitest"
+import { supportedExports } from "../../.ci/apiReference.mjs"
 import { Tool } from "../support/Tool.js"
 import { compiler, type Project, root } from "./Project.js"
 
@@ -28,13 +29,9 @@ const promised = (): ExportsByPath => {
   for (const kind of ["values", "types"] as const) {
     for (const [path, names] of Object.entries(released[kind])) add(path, kind, names.split(" "))
   }
-  const reference = readdirSync(join(root, "docs/reference/api")).map((page) => read("docs/reference/api", page))
-  for (const section of reference.flatMap((page) => page.split(/^## `effectmq\//m).slice(1))) {
-    const path = section.slice(0, section.indexOf("`"))
-    add(path, "values", [])
-    for (const [, name = "", keyword] of section.matchAll(/^### `(\w+)`\n\n```ts\n(\w+)/gm)) {
-      add(path, keyword === "type" || keyword === "interface" ? "types" : "values", [name])
-    }
+  for (const { path, types, values } of supportedExports()) {
+    add(path, "values", values)
+    add(path, "types", types)
   }
   return byPath
 }

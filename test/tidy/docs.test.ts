@@ -44,7 +44,7 @@ describe("pages", () => {
   it("of the project are reached from the map", () => {
     const map = read("docs/README.md")
     const lost = pages
-      .filter((page) => page.startsWith("docs/") && page !== "docs/README.md" && !/^docs\/(adr|reference\/api)\//.test(page))
+      .filter((page) => page.startsWith("docs/") && page !== "docs/README.md" && !page.startsWith("docs/adr/"))
       .filter((page) => !map.includes(page.slice("docs/".length)))
     expect(lost).toEqual([])
   })

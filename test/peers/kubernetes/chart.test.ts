@@ -79,14 +79,12 @@ it("has a monitor, the dashboard, and rules for its release", async () => {
   promtool("check", "rules", join(folder, "rules.yaml"))
 })
 
-it("has alerts that fire as they should, on metrics and alarms that exist", () => {
+it("has alerts that fire as they should, on alarms that exist", () => {
   promtool("test", "rules", here("alerts.test.yaml"))
   const rules = readFileSync(join(chart, "files/alerts.yaml"), "utf8")
-  const manual = ["reference/metrics.md", "reference/protocols/mqtt-extensions.md"]
-    .map((page) => readFileSync(here(`../../../docs/${page}`), "utf8"))
-    .join()
+  const manual = readFileSync(here("../../../docs/reference/protocols/mqtt-extensions.md"), "utf8")
   const alarms = [...rules.matchAll(/name=~?"([a-z|-]+)"/g)].flatMap(([, names = ""]) => names.split("|"))
-  for (const name of [...(rules.match(/effectmq_\w+/g) ?? []), ...alarms]) expect(manual).toContain(`\`${name}\``)
+  for (const name of alarms) expect(manual).toContain(`\`${name}\``)
   const tested = readFileSync(here("alerts.test.yaml"), "utf8")
   for (const name of rules.match(/(?<=alert: )\w+/g) ?? []) expect(tested).toContain(`alertname="${name}"`)
   expect(rules.match(/ action: /g)?.length).toBe(rules.match(/- alert: /g)?.length)
