@@ -108,6 +108,19 @@ export class ByteReader {
 
   /** Zigzag, 64 bits; throws where the value is no safe number. */
   varlong(): number {
+    // Most values have at most four bytes, which integer arithmetic can decode.
+    const { buffer, end } = this
+    for (let at = this.position, raw = 0, shift = 0; at < end && shift < 28; shift += 7) {
+      const byte = buffer[at++]
+      raw |= (byte & 0x7f) << shift
+      if (byte >= 0x80) continue
+      this.position = at
+      return (raw >> 1) ^ -(raw & 1)
+    }
+    return this.anyVarlong()
+  }
+
+  private anyVarlong(): number {
     const first = this.uint8()
     const negative = (first & 1) === 1
     let magnitude = (first & 0x7f) >>> 1

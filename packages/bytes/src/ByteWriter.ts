@@ -88,7 +88,10 @@ export class ByteWriter {
 
   varlong(value: number): void {
     const at = this.ensure(varlongBytesMax)
-    this.position = writeVarlong(this.buffer, at, value)
+    if (value >= 0 && value < 64) {
+      this.buffer[at] = value << 1
+      this.position = at + 1
+    } else this.position = writeVarlong(this.buffer, at, value)
   }
 
   bytes(source: Uint8Array, start = 0, end = source.length): void {

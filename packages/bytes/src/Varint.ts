@@ -28,17 +28,11 @@ export const writeVarint = (target: Uint8Array, position: number, value: number)
 
 export const writeVarlong = (target: Uint8Array, position: number, value: number): number => {
   if (value >= -0x80000000 && value <= 0x7fffffff) return writeVarint(target, position, value)
-  // Above 2^31 numbers have no bitwise operators: split off the lowest seven bits (one of them the sign), then divide.
+  // Bitwise operators see only the lowest 32 bits. Those fill four bytes with the sign and 27 bits, and one division yields the others.
   const magnitude = value < 0 ? -(value + 1) : value
-  target[position] = ((magnitude % 64) << 1) | (value < 0 ? 1 : 0) | 0x80
-  let rest = Math.floor(magnitude / 64)
-  let at = position + 1
-  while (rest > 0x7f) {
-    target[at++] = (rest % 128) | 0x80
-    rest = Math.floor(rest / 128)
-  }
-  target[at++] = rest
-  return at
+  const low = (magnitude << 1) | (value < 0 ? 1 : 0)
+  for (let index = 0; index < 4; index++) target[position + index] = (low >>> (7 * index)) | 0x80
+  return writeUnsignedVarint(target, position + 4, Math.floor(magnitude / 2 ** 27))
 }
 
 export const unsignedVarintSizeBytes = (value: number): number => {

@@ -178,6 +178,19 @@ describe("writer and reader", () => {
     expect(hex((w) => w.unsignedVarint(300))).toBe("ac02")
   })
 
+  it("encodes varlongs around every power of two as the definition does, and refuses one that is cut off", () => {
+    const defined = (value: bigint): ReadonlyArray<number> =>
+      value < 128n ? [Number(value)] : [Number(value & 127n) | 128, ...defined(value >> 7n)]
+    const near = Array.from({ length: 54 }, (_, bits) => [2 ** bits - 1, 2 ** bits, -(2 ** bits), -(2 ** bits) - 1])
+    for (const value of near.flat().filter(Number.isSafeInteger)) {
+      const writer = new ByteWriter()
+      writer.varlong(value)
+      expect([...writer.view()]).toEqual(defined((BigInt(value) << 1n) ^ (BigInt(value) >> 63n)))
+      expect(new ByteReader(writer.view()).varlong()).toBe(value)
+      expect(() => new ByteReader(writer.view(), 0, writer.position - 1).varlong()).toThrow(BytesError)
+    }
+  })
+
   it("brings text and bytes back", async () => {
     await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 80 }), fc.uint8Array({ maxLength: 80 }), (text, bytes) => {

@@ -88,43 +88,54 @@ export const packIds = (sourceIds: ReadonlyArray<SourceId>): PackedIds => {
 }
 
 export class SourceIdSet {
+  /** An id that is not numbered is a key by itself. The entry of `openFirst` may be out of date. */
   private readonly bitsByFirst = new Map<SourceId, number>()
+  /** The block that was used last, so that a run of ids needs the map only once. */
+  private openFirst = ""
+  private openBits = 0
+  private openBitsInMap = 0
 
   has(sourceId: SourceId): boolean {
     const first = firstIdOfBlock(sourceId)
-    return first === undefined ? this.bitsByFirst.has(sourceId) : ((this.bitsByFirst.get(first) ?? 0) & bitOf(sourceId)) !== 0
+    if (first === undefined) return this.bitsByFirst.has(sourceId)
+    return (this.open(first) & bitOf(sourceId)) !== 0
   }
 
   add(sourceId: SourceId): void {
     const first = firstIdOfBlock(sourceId)
     if (first === undefined) this.bitsByFirst.set(sourceId, 1)
-    else this.setBits(first, bitOf(sourceId))
+    else this.openBits = this.open(first) | bitOf(sourceId)
   }
 
   delete(sourceId: SourceId): void {
     const first = firstIdOfBlock(sourceId)
     if (first === undefined) this.bitsByFirst.delete(sourceId)
-    else this.clearBits(first, bitOf(sourceId))
+    else this.openBits = this.open(first) & ~bitOf(sourceId)
   }
 
   addAll({ blocks, sourceIds }: PackedIds): void {
     for (const sourceId of sourceIds) this.add(sourceId)
-    for (const { bits, first } of blocks ?? noBlocks) this.setBits(first, bits)
+    for (const { bits, first } of blocks ?? noBlocks) this.openBits = this.open(first) | bits
   }
 
   deleteAll({ blocks, sourceIds }: PackedIds): void {
     for (const sourceId of sourceIds) this.delete(sourceId)
-    for (const { bits, first } of blocks ?? noBlocks) this.clearBits(first, bits)
+    for (const { bits, first } of blocks ?? noBlocks) this.openBits = this.open(first) & ~bits
   }
 
-  private setBits(first: SourceId, bits: number): void {
-    this.bitsByFirst.set(first, (this.bitsByFirst.get(first) ?? 0) | bits)
+  /** Makes this block the open one, and returns its bits. */
+  private open(first: SourceId): number {
+    if (first !== this.openFirst) this.switchTo(first)
+    return this.openBits
   }
 
-  private clearBits(first: SourceId, bits: number): void {
-    const before = this.bitsByFirst.get(first) ?? 0
-    if ((before & bits) === 0) return
-    if ((before & ~bits) === 0) this.bitsByFirst.delete(first)
-    else this.bitsByFirst.set(first, before & ~bits)
+  private switchTo(first: SourceId): void {
+    const { bitsByFirst, openBits, openFirst } = this
+    if (openBits !== this.openBitsInMap) {
+      if (openBits === 0) bitsByFirst.delete(openFirst)
+      else bitsByFirst.set(openFirst, openBits)
+    }
+    this.openFirst = first
+    this.openBits = this.openBitsInMap = bitsByFirst.get(first) ?? 0
   }
 }

@@ -162,7 +162,8 @@ export class StateTable<V> {
     const { changes, refusedAtMsByKey } = this
     this.changes = []
     for (const change of changes) {
-      refusedAtMsByKey.delete(change.key)
+      // A lookup would hash each key, even in an empty map.
+      if (refusedAtMsByKey.size > 0) refusedAtMsByKey.delete(change.key)
       yield this.encode(builder, change, nowMs)
     }
     if (this.writer.isResting) return
