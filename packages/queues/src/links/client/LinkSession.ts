@@ -28,6 +28,8 @@ export interface SessionOwner {
 }
 
 const releaseMs = 250
+/** A planned move waits for the reports of taken deliveries, so this must stay well below its patience. */
+const lateCreditMs = 50
 
 /** What a publish costs beside its bytes while it is under way. */
 export const publishBytes = 128
@@ -49,6 +51,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   private readonly fanOut = new FanOut()
   private releasedCount = 0
   private isReleaseDue = false
+  private readonly lateCreditors = new Set<{ giveCredit(): void }>()
 
   constructor(
     stream: NodeLink,
@@ -68,11 +71,22 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     publish.bytes = (isCopy ? 0 : message.sizeBytes) + publishBytes
     this.sent.push(publish)
     this.pressure.add(publish.bytes)
-    if (publish.isRepeat || message.mayBeRepeat) this.wire.begin(QueueOperation.repeat)
-    const writer = this.wire.begin(isCopy ? QueueOperation.copy : QueueOperation.sourced)
+    if (publish.isRepeat || message.mayBeRepeat) this.wire.gather(QueueOperation.repeat)
+    const writer = this.wire.gather(isCopy ? QueueOperation.copy : QueueOperation.sourced)
     writer.bytes(sourceId === undefined ? ids.bytesOf(publish.number) : Buffer.from(sourceId, "latin1"))
     writer.varlong(handle)
     if (!isCopy) this.wire.writeMessage(message)
+  }
+
+  /** For credit that the queue does not need yet. All consumers of the session share one timer and one frame. */
+  creditLater(consumer: { giveCredit(): void }): void {
+    if (this.lateCreditors.size === 0) this.time.after(lateCreditMs, this.giveLateCredit)
+    this.lateCreditors.add(consumer)
+  }
+
+  private readonly giveLateCredit = (): void => {
+    for (const consumer of this.lateCreditors) consumer.giveCredit()
+    this.lateCreditors.clear()
   }
 
   call(call: Call, answered: Answered): void {

@@ -13,6 +13,8 @@ import type { LinkedConsumer, DeliveringQueue, LinkedDelivery, OpenDeliveries } 
 const aheadCountMax = 4096
 /** What the consumers of a link may have waiting together, and the least and most of each. */
 const aheadBytes = { all: 32 * 1024 * 1024, min: 4096, max: 1024 * 1024 }
+/** New credit can wait while the queue still has this share of a full one. */
+const ampleShare = 3 / 4
 
 export interface RemoteSubscriptionOwner extends DeliveringQueue {
   readonly turns: Turns
@@ -156,7 +158,8 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   takeTurn(): void {
     this.isMarked = false
     while (this.waiting.length > 0 && this.consumer.hasRoom()) this.hand(this.waiting.shift() as LinkedDelivery)
-    this.giveCredit()
+    // Without acknowledgements, the credit is what settles the deliveries.
+    this.giveCredit(!this.options.noAck)
   }
 
   cancel(isLost?: boolean): void {
@@ -191,16 +194,23 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.consumer.deliver(message, delivery.deliveryCount > 0, noAck ? undefined : delivery)
   }
 
-  private giveCredit(): void {
+  /** Reports the deliveries that the consumer has taken, and how many more the queue may send. */
+  giveCredit(mayWait = false): void {
     const { session } = this
     if (session === undefined) return
     const share = Math.floor(aheadBytes.all / session.consumers.size)
     const { prefetch } = this.options
     // The queue applies the prefetch, but may not know the deliveries of earlier sessions.
     const room = this.earlierCount > 0 && prefetch > 0 ? Math.min(aheadCountMax, prefetch - this.heldCount) : aheadCountMax
-    const countLimit = this.takenCount + Math.max(0, Math.min(room, this.consumer.creditLeft?.() ?? room))
-    const bytesLimit = this.takenBytes + Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
+    const count = Math.max(0, Math.min(room, this.consumer.creditLeft?.() ?? room))
+    const bytes = Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
+    const countLimit = this.takenCount + count
+    const bytesLimit = this.takenBytes + bytes
     if (this.takenCount === this.toldCount && countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
+    // If the consumer itself limits the count, the queue must hear of each change at once.
+    const hasAmpleCount =
+      count === aheadCountMax ? this.countLimit - this.takenCount >= ampleShare * count : countLimit === this.countLimit
+    if (mayWait && hasAmpleCount && this.bytesLimit - this.takenBytes >= ampleShare * bytes) return session.creditLater(this)
     this.toldCount = this.takenCount
     this.countLimit = countLimit
     this.bytesLimit = bytesLimit
