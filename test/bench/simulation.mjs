@@ -5,7 +5,7 @@
 import { execFileSync } from "node:child_process"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import { number, table, writeSection } from "./report.mjs"
+import { number, table } from "./report.mjs"
 
 const goal = 10
 const scenarios = 20
@@ -72,7 +72,7 @@ const measure = async (name) => {
   return { simulatedSeconds, cpuSeconds: (system + user) / 1e6 }
 }
 
-export const benchSimulation = async ({ chosen = Object.keys(cases), list, machine, say, write }) => {
+export const benchSimulation = async ({ chosen = Object.keys(cases), list, say }) => {
   if (list || chosen.some((name) => !Object.hasOwn(cases, name))) {
     say(`cases: ${Object.keys(cases).join(", ")}`)
     return list ? 0 : 2
@@ -92,7 +92,6 @@ export const benchSimulation = async ({ chosen = Object.keys(cases), list, machi
     }
   })
   say(table(rows))
-  if (write) writeSection("simulation", [table(rows)], machine, new URL("../../docs/architecture/simulation.md", import.meta.url))
   return 0
 }
 
