@@ -1,6 +1,6 @@
 /**
  * How fast a Raft store makes commands durable and how long it holds the event loop up, beside storage's write-ahead log on the same
- * disk: `node test/bench/raftStore.mjs [seconds]`, after a build. The figures behind docs/adr/0005-raft-store.md.
+ * disk: `node test/bench/raftStore.mjs [seconds]`, after a build. See docs/architecture/metadata.md#raft.
  *
  * Clients wait for their answer and then for `pauseMs` on average; what came while a write ran goes into the next one.
  */

@@ -107,7 +107,7 @@ describe("calls", () => {
   })
 
   it("no private time limit for a turn", () => {
-    // Connections and Raft have shares of their own (ADR 0029). A rewrite of encrypted records limits its rate.
+    // Connections and Raft have shares of their own (docs/architecture/runtime.md#long-work). A rewrite of encrypted records limits its rate.
     const allowed = /\/(Scheduler|InputLine|ReadTurns|WorkTurns|RaftDriver|EncryptedEngine)\.ts$/
     const among = product.filter(({ code, path }) => !allowed.test(path) && /\bperformance\.now\b|\buptimeMs\b/.test(code))
     const pattern = /\b((turn|slice)(Ends?)?Ms(Max)?|(step|tick)MsMax|\w+MsPer(Turn|Step|Slice|Tick)\w*) =/g

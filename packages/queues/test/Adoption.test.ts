@@ -1,5 +1,5 @@
 /**
- * The consumers of several nodes, while their sessions break and their queue gets new owners. See docs/adr/0027.
+ * The consumers of several nodes, while their sessions break and their queue gets new owners. See docs/architecture/amqp-queues.md#failover.
  */
 import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { ManualShard } from "@effectmq/testing/fakes/ManualShard"

@@ -1,6 +1,6 @@
 /**
  * A Raft store in one SQLite file, in WAL mode. A commit is answered when SQLite's log is synced up to it: what `synchronous = FULL`
- * does, done beside other work (docs/adr/0005-raft-store.md). Beside the file lies a witness of what was acknowledged
+ * does, done beside other work (docs/architecture/metadata.md#raft). Beside the file lies a witness of what was acknowledged
  * (stores/sqlite/Witness), so that a store which lost some of that is not opened.
  *
  * Invariants

@@ -1,6 +1,6 @@
 /**
  * Encryption at rest for any engine: it gets batches as `Envelope` describes them, so its log, segments, indexes, objects, caches, tier and
- * backups hold no key, value or header of a record. See docs/adr/0014-encryption-at-rest.md.
+ * backups hold no key, value or header of a record. See docs/architecture/storage.md#encryption-at-rest.
  */
 import { byShardId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"

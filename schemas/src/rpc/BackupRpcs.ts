@@ -1,6 +1,6 @@
 /**
  * The calls with which one node captures a consistent backup of several nodes or processes, in the order in which it makes them.
- * See docs/adr/0021-a-backup-pauses-writes.md.
+ * See docs/architecture/storage.md#backups.
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */

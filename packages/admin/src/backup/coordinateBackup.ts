@@ -1,5 +1,5 @@
 /**
- * Captures several nodes and processes, and the metadata, within one pause of their writes. See docs/adr/0021-a-backup-pauses-writes.md.
+ * Captures several nodes and processes, and the metadata, within one pause of their writes. See docs/architecture/storage.md#backups.
  *
  * Invariant: a backup has no problems only if no node has resumed its writes before the last node and the metadata were captured.
  */

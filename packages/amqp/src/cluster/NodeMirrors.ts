@@ -1,5 +1,5 @@
 /**
- * The mirrors of one node, and their links. They do not depend on the shard groups that the node owns. See docs/adr/0027.
+ * The mirrors of one node, and their links. They do not depend on the shard groups that the node owns. See docs/architecture/amqp-queues.md#failover.
  */
 import { randomUUID } from "node:crypto"
 import { groupOf, isAlive } from "@effectmq/metadata/core/placement/Groups"

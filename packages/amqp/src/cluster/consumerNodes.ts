@@ -1,5 +1,5 @@
 /**
- * How the new owner of a shard group learns which nodes have consumers or deliveries of its queues. See docs/adr/0027.
+ * How the new owner of a shard group learns which nodes have consumers or deliveries of its queues. See docs/architecture/amqp-queues.md#failover.
  */
 import { groupOf, isAlive } from "@effectmq/metadata/core/placement/Groups"
 import type { NodeLinkAcceptor, NodeTransportService } from "@effectmq/network/nodes/NodeTransport"

@@ -1,5 +1,5 @@
 /**
- * Closes the spaces of deleted tenants in one shard group. See docs/architecture/deleted-tenants.md.
+ * Closes the spaces of deleted tenants in one shard group. See docs/architecture/shard-groups.md#deleted-tenants.
  *
  * Invariants
  * - Only an empty space without unfinished work is closed. A successor therefore loses nothing, even if this node has not heard of it yet.

@@ -4,7 +4,7 @@
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Effect } from "effect/Effect"
 
-/** A part that keeps the spaces that it has borrowed, and gives up that of a deleted tenant. See docs/architecture/deleted-tenants.md. */
+/** A part that keeps the spaces that it has borrowed, and gives up that of a deleted tenant. See docs/architecture/shard-groups.md#deleted-tenants. */
 export interface SpaceHolder {
   /** Whether the holder has no client, data or unfinished work in the tenant. It must be false while the holder is opening the tenant. */
   isIdle(tenant: string): boolean

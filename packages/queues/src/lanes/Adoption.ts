@@ -1,5 +1,5 @@
 /**
- * The phase in which a queue takes over the deliveries of its earlier owner. See docs/adr/0027.
+ * The phase in which a queue takes over the deliveries of its earlier owner. See docs/architecture/amqp-queues.md#failover.
  *
  * The phase begins when the queue first has to wait for the consumers of other nodes, or when it is given their claims. It ends in the first
  * turn in which the shard group's `AdoptionLease` allows the queue and all claims have been read. A link that resumes later starts it again.

@@ -1,6 +1,7 @@
 /**
  * The scheduler of a process's long work. It has the clock of the current turn of the event loop and the queue of paused jobs, and it reports
- * the time of each step under the name of its job. Jobs use it through `Steps`, `inSteps` and `turns`. ADR 0029 explains the design.
+ * the time of each step under the name of its job. Jobs use it through `Steps`, `inSteps` and `turns`.
+ * See docs/architecture/runtime.md#long-work.
  *
  * Invariants
  * - Paused jobs continue in the order in which they became due, and at least one continues in each turn.

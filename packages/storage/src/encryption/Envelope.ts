@@ -1,5 +1,5 @@
 /**
- * The form of everything that is encrypted at rest. See docs/adr/0014-encryption-at-rest.md.
+ * The form of everything that is encrypted at rest. See docs/architecture/storage.md#encryption-at-rest.
  *
  * | at | bytes | field |
  * | -- | ----- | ----- |

@@ -1,6 +1,6 @@
 /**
  * The port of a tier in which the replicas of a shard group share one copy. Adapter: `SharedTierEngine.layer`.
- * See docs/adr/0024-one-copy-in-the-tier.md.
+ * See docs/architecture/storage.md#the-shared-tier.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 

@@ -1,5 +1,5 @@
 /**
- * Collects the young generation before dead buffers cause a full collection. See docs/adr/0011-buffers-die-young.md.
+ * Collects the young generation before dead buffers cause a full collection. See docs/architecture/runtime.md#buffers-die-young.
  *
  * V8 starts a full collection when buffers have grown by 64 MiB, whether they are alive or not. It collects young buffers only at the same
  * mark, which is too late. A broker that moves large payloads creates few other objects, so nothing else starts a young collection.

@@ -3,7 +3,8 @@
  * for by name.
  *
  * The value is a JSON array by partition. An entry is `[leader epoch, history id]`, or null if this broker does not have the partition open.
- * The history id is that of the partition's latest fork (ADR 23), 0 before the first fork, and null where no forks are recorded.
+ * The history id is that of the partition's latest fork, 0 before the first fork, and null where no forks are recorded.
+ * See docs/architecture/internal-hops.md#forks.
  */
 import { limits } from "@effectmq/metadata/core/limits"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"

@@ -1,5 +1,5 @@
 /**
- * The retained messages of the cluster, as one shard group writes and reads them. See docs/architecture/cluster-retained.md.
+ * The retained messages of the cluster, as one shard group writes and reads them. See docs/architecture/cluster-messages.md#retained-messages.
  *
  * Invariants
  * - A write is answered once every holder of its topic has stored it. Until then this process confirms no subscription.

@@ -1,6 +1,6 @@
 /**
  * The deliveries that the clients of a node have from the queues of one shard group. A delivery is open from when its consumer gets it
- * until the group has confirmed its settlement. A resumable link claims the open deliveries in each new session. See docs/adr/0027.
+ * until the group has confirmed its settlement. A resumable link claims the open deliveries in each new session. See docs/architecture/amqp-queues.md#failover.
  */
 import {
   type QueueAnswer,

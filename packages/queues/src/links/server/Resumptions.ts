@@ -1,5 +1,5 @@
 /**
- * Keeps the consumers of other nodes through the end of a session, and through a change of the shard group's owner. See docs/adr/0027.
+ * Keeps the consumers of other nodes through the end of a session, and through a change of the shard group's owner. See docs/architecture/amqp-queues.md#failover.
  *
  * Invariants
  * - A new owner delivers nothing and accepts no consumer until every running node that has consumers or deliveries has resumed its link.

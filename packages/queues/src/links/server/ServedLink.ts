@@ -1,6 +1,6 @@
 /**
  * The consumers and deliveries of one link, on the side of the queues. Those of a resumable link outlive its sessions, and the ids of its
- * deliveries continue across sessions and owners. See docs/adr/0027.
+ * deliveries continue across sessions and owners. See docs/architecture/amqp-queues.md#failover.
  */
 import { type QueueRequest, QueueSettlement, type ResumedConsumer } from "@effectmq/schemas/rpc/QueueLink"
 import type { Adopted, DeliveryClaim, Queue } from "../../Queue.js"
