@@ -14,6 +14,7 @@ import { CarriedReaders } from "../src/rpc/PartitionCopies.js"
 import { PeerMessage, SharedChoices } from "../src/rpc/PeerMessages.js"
 import { QueueNotice, QueueRequest } from "../src/rpc/QueueLink.js"
 import { RelayOpening } from "../src/rpc/RelayFrames.js"
+import { FromFilterOwner, ToFilterOwner } from "../src/rpc/FilterMessages.js"
 import { RetainedHeader } from "../src/rpc/RetainedMessages.js"
 
 const unions = {
@@ -26,7 +27,9 @@ const unions = {
   FromMirror,
   FromHome,
   PeerMessage,
-  RetainedHeader
+  RetainedHeader,
+  ToFilterOwner,
+  FromFilterOwner
 }
 const withoutKinds = { DirectoryRequests, DirectoryGrants, GroupLinkHello, RelayOpening, SharedChoices, CarriedReaders }
 const schemas = { ...unions, ...withoutKinds } as unknown as Record<string, Schema.Codec<unknown>>

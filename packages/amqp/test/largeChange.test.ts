@@ -58,7 +58,7 @@ const start = async () => {
   onTestFinished(() => node.dispose())
   const definitions = await node.runPromise(Definitions)
   const routes = new RouteTable(1)
-  const watcher = { subscribed: vi.fn(), grouped: () => {} }
+  const watcher = { bound: vi.fn(), subscribed: () => {}, grouped: () => {} }
   routes.watcher = watcher
   const space = { routes, time: new ManualTime(), streams: {}, delayed: { startExchanges: () => {} } }
   const hosts = new VirtualHosts({
@@ -351,12 +351,12 @@ it.each(["applied", "restored"])("routes an MQTT message by a binding that waits
   show(await missed(() => write("put", [...bindingsOf(many), late, binding])))
   const opening = open()
   await new Promise(setImmediate)
-  expect(watcher.subscribed.mock.calls).toEqual([["#", true, 1]])
+  expect(watcher.bound.mock.calls).toEqual([["#", 1]])
   const message = new Message("a/b", Buffer.from("x"), 0, 1, 1, false, undefined, 0, 0, "device", undefined)
   const takes = routes.route("a/b").streams.map(({ taker }) => new Promise((done) => taker?.take(message, { done })))
   expect(await Promise.all(takes)).toEqual([undefined])
   expect((await opening).topology.queue("late")?.counts().ready).toBe(1)
-  expect([routes.route("other").streams, watcher.subscribed.mock.lastCall]).toEqual([[], ["#", true, -1]])
+  expect([routes.route("other").streams, watcher.bound.mock.lastCall]).toEqual([[], ["#", -1]])
 })
 
 it("removes the changed bindings of a replaced queue in steps", async () => {

@@ -88,6 +88,10 @@ export interface SpacePeers {
   isExclusive(filter: string): boolean
   /** Whether another group has a match for the topic, apart from the stand-in that this exclusive filter announces. */
   hasRealMatch(topic: string, standInFilter: string): boolean
+  /** Whether other groups may have exact filters that this one knows only by their shape. */
+  readonly mayHaveCovers: boolean
+  /** Whether a publisher that needs the exact number of receivers should wait, because the topic's owner is being asked for them. */
+  awaitsOwner(topic: string): boolean
   /** A client of this group has it, or has it no more. */
   setExclusive(filter: string, isHeld: boolean): void
   /** Sets the will that is published for the client if this group is lost. undefined withdraws it. */

@@ -40,7 +40,7 @@ const groupWithFleet = (resultBytesMax?: number) => {
   const readers = new RetainedReaders()
   const host: CursorHost = {
     plan: 0,
-    whenRouted: (done) => done(),
+    whenRouted: (_filter, done) => done(),
     groupsFor: () => [1],
     read: (_, request, done) => pages.read(retained, request, true, done),
     isSuperseded: () => false,

@@ -31,7 +31,7 @@ export interface TopicsLoad {
   isCongested(): boolean
   /** Whether the queue of broadcasts is full. Dead letters then wait for their answers, which limits their number. */
   isFull?(): boolean
-  /** Whether MQTT sessions are being rebuilt, and no receiver of the routing key is known yet. */
+  /** Whether the MQTT receivers of the routing key are not known yet, because sessions are being rebuilt or an owner is being asked. */
   lacksSubscribers?(routingKey: string): boolean
   /** A bound topic that is behind and was given a message since the last call. */
   takeCongested?(): { isCongested?(): boolean } | undefined

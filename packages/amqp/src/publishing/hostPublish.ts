@@ -121,7 +121,7 @@ export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange,
 const subscribersCheckMs = 100
 
 /**
- * A mandatory or unsettled publish must wait while only MQTT sessions that are not rebuilt yet could take its message.
+ * A mandatory or unsettled publish must wait while only MQTT sessions that are not known yet could take its message.
  * Returns a promise after which it asks again, or undefined if it need not wait.
  */
 export const awaitSubscribers = (

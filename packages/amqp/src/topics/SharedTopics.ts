@@ -76,8 +76,12 @@ class Joined implements SharedTopics {
     isCongested: () => this.space.log.isCongested,
     isFull: () => this.space.isBroadcastQueueFull,
     lacksSubscribers: (routingKey: string): boolean => {
-      const topic = hasStandIn(this.space) ? this.rewritten(topicOfKey(routingKey)) : undefined
-      return topic !== undefined && reachesOnlyStandIns(this.space, topic, this) && !this.hasDottedFilter(topic)
+      const { space } = this
+      const isRebuilding = hasStandIn(space)
+      const topic = isRebuilding || space.peers?.mayHaveCovers === true ? this.rewritten(topicOfKey(routingKey)) : undefined
+      if (topic === undefined) return false
+      if (space.peers?.awaitsOwner(topic) === true) return true
+      return isRebuilding && reachesOnlyStandIns(space, topic, this) && !this.hasDottedFilter(topic)
     },
     takeCongested: () => this.space.streams.takeCongested(self)
   }
@@ -214,8 +218,8 @@ class Joined implements SharedTopics {
     if (change === 1) routes.bindStream(binding)
     else routes.unbindStream(binding)
     // To other nodes the exchange is a persistent subscriber.
-    routes.watcher?.subscribed(filter, true, change)
-    if (filter !== "#") routes.watcher?.subscribed(keyPrefix + filter, true, change)
+    routes.watcher?.bound(filter, change)
+    if (filter !== "#") routes.watcher?.bound(keyPrefix + filter, change)
   }
 
   expectBindings(host: VirtualHost, areExpected: boolean): void {
@@ -226,10 +230,10 @@ class Joined implements SharedTopics {
     const { routes } = this.space
     const { watcher } = routes
     routes.bindStream(this.catchAll)
-    watcher?.subscribed(this.catchAll.filter, true, 1)
+    watcher?.bound(this.catchAll.filter, 1)
     this.stopExpecting = () => {
       routes.unbindStream(this.catchAll)
-      watcher?.subscribed(this.catchAll.filter, true, -1)
+      watcher?.bound(this.catchAll.filter, -1)
     }
   }
 

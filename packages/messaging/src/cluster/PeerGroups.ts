@@ -15,6 +15,7 @@ import { oneAfterAnother } from "./oneAfterAnother.js"
 import { JoinDeadline } from "./JoinDeadline.js"
 import type { KnownGroup } from "./KnownGroup.js"
 import type { LogPositions } from "./forwarding/LogName.js"
+import { FilterOwners } from "./owners/FilterOwners.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { GroupRetained, OutgoingLink, PeerGroupsParts } from "./PeerGroupsParts.js"
@@ -40,6 +41,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   readonly outage: OwnOutage
   readonly gate: PublishGate
   readonly announcements: RouteAnnouncements
+  readonly owners: FilterOwners
   private readonly willPlacement: WillPlacement
   /** Sessions are restored, so the other groups may get their routes. */
   isRestored = false
@@ -73,6 +75,16 @@ export class PeerGroups implements TenantHost, RouterMember {
       uptimeMs: () => this.uptimeMs(),
       wake: () => this.mark(),
       warn: parts.warn
+    })
+    this.owners = new FilterOwners({
+      groupId: this.groupId,
+      start: this.start,
+      time,
+      tenants: () => this.tenants(),
+      routesOf: (tenant) => this.tenant(tenant)?.space.routes,
+      processCount: () => this.announcements.processCount,
+      whenSettled: (done) => this.whenSettled(done),
+      wake: () => this.mark()
     })
     this.outage = new OwnOutage(time, () => this.tenants())
     this.gate = new PublishGate(parts, this.outage, () => this.look())
@@ -243,6 +255,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const link of this.outbound) link.retire(name, tenant.index)
     for (const { host } of this.groupsById.values()) host?.forgetIfUnused(name)
     this.retained?.forget(tenant)
+    this.owners.forget(name)
     this.router.release(name)
   }
 
@@ -299,6 +312,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   restored(done: () => void): void {
     // The whole table has only what was flushed. Without the restored sessions in it, the others would drop what waits for them.
     this.announcements.send()
+    this.owners.restored()
     this.flush()
     this.isRestored = true
     this.joinDeadline.restart()
@@ -316,7 +330,10 @@ export class PeerGroups implements TenantHost, RouterMember {
   }
 
   whenTold(goOn: () => void): void {
-    this.announcements.whenConfirmed(goOn)
+    const { announcements, owners } = this
+    // The owners come first, because the filters that they do not confirm are announced.
+    if (owners.registrations.isSettled) announcements.whenConfirmed(goOn)
+    else owners.registrations.whenConfirmed(() => announcements.whenConfirmed(goOn))
   }
 
   markRoutes(tenant: TenantPeers): void {
@@ -346,6 +363,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     }
     if (changedWills.size > 0) changedWills.clear()
     this.announcements.offer()
+    this.owners.registrations.offer()
     for (const group of groupsById.values()) group.flush()
   }
 
@@ -387,6 +405,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   tick(): void {
     this.look()
+    this.owners.tick()
     this.retained?.tick()
   }
 
@@ -418,6 +437,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   stop(): void {
     this.router.leave(this)
     this.announcements.stop()
+    this.owners.stop()
     for (const tenant of this.tenants()) tenant.stop() // Must come first: see `WillRecords.stop`.
     for (const group of this.groupsById.values()) group.end()
     this.barrier.release()

@@ -4,7 +4,15 @@
 import type { Barrier } from "./core/Barrier.js"
 import { groupKey } from "../routing/core/GroupNodes.js"
 import { exclusivePrefix, groupPrefix, OwnRoutes, storedKind } from "./core/OwnRoutes.js"
-import { filterOfGroup, kindsOf, type PeerTable, type SharedInterest, type TableListener } from "./core/PeerTable.js"
+import {
+  filterOfGroup,
+  type Interest,
+  isCover,
+  kindsOf,
+  type PeerTable,
+  type SharedInterest,
+  type TableListener
+} from "./core/PeerTable.js"
 import type { Route } from "../routing/core/Route.js"
 import { isNodeFigure, keyPrefix } from "../topics/core/TopicFilter.js"
 import type { KeyFilters } from "../topics/core/KeyFilterTree.js"
@@ -17,6 +25,9 @@ import type { TenantSpace } from "../space/TenantSpace.js"
 import type { RemovalBudget, RemovalNeed } from "../retained/Removals.js"
 import { Forwarder } from "./forwarding/Forwarder.js"
 import { LogName } from "./forwarding/LogName.js"
+import { CoveredFilters } from "./owners/CoveredFilters.js"
+import type { FilterOwners } from "./owners/FilterOwners.js"
+import { shapeOf } from "./owners/shapeOf.js"
 import { OfflineFilters } from "./routes/OfflineFilters.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./forwarding/PeerInbox.js"
@@ -32,6 +43,7 @@ export interface TenantHost {
   readonly groupId: number
   readonly barrier: Barrier
   readonly router: { readonly removals: RemovalBudget }
+  readonly owners: Pick<FilterOwners, "linkFor" | "registrations" | "watchShape">
   readonly peerCount: number
   /** The other groups are to get a numbered change of routes. */
   markRoutes(tenant: TenantPeers): void
@@ -51,6 +63,7 @@ const signatureLengthMax = 2048
 
 export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly own: OwnRoutes
+  readonly covered: CoveredFilters
   readonly wills: PeerWills
   readonly lastEvents: LastEvents
   readonly logName: LogName
@@ -80,6 +93,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.groupId = peers.groupId
     this.logName = new LogName(space.tenant, store, space.log.ends())
     this.own = new OwnRoutes(() => peers.markRoutes(this))
+    this.covered = new CoveredFilters(space.tenant, this.own, peers.owners.registrations)
     const keeperOf = (clientId: string) => peers.willKeeperOf(space.tenant, clientId)
     const markWills = () => peers.markWills(this)
     this.wills = new PeerWills(space, keeperOf, markWills, store.wills)
@@ -92,7 +106,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       tables: [table, this.offline.table],
       isUncertain: () => this.offline.unknown.size > 0 || peers.mayBeBehind
     })
-    space.routes.watcher = this.own
+    space.routes.watcher = this.covered
     space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
     const neededSinceMs = () => this.retained?.removalsNeededSinceMs ?? 0
     this.releaseRemovals = space.retained.removals?.share(peers.router.removals, () => this.removalNeed(), neededSinceMs)
@@ -167,7 +181,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   /** No group has a route or a will in the tenant, and nothing is being sent or written. */
   get isIdle(): boolean {
     const hasNoWills = this.wills.isEmpty && this.lastEvents.isEmpty
-    const isEmpty = this.own.isEmpty && this.table.size === 0 && hasNoWills && this.retainedWriteCount === 0
+    const hasNoRoutes = this.own.isEmpty && this.covered.isEmpty && this.table.size === 0
+    const isEmpty = hasNoRoutes && hasNoWills && this.retainedWriteCount === 0
     return (
       isEmpty && this.space.shared.isSettled && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
     )
@@ -221,10 +236,24 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const standIns = this.table.exclusiveSources(standInFilter)
     let isFound = false
     this.table.match(topic, (interest) => {
-      isFound ||= interest.source.groupId !== this.groupId && kindsOf(interest) !== 0 && !standIns.delete(interest.source)
+      if (interest.source.groupId === this.groupId || isCover(interest)) return
+      isFound ||= kindsOf(interest) !== 0 && !standIns.delete(interest.source)
     })
     this.table.matchShared(topic, () => (isFound = true))
     return isFound
+  }
+
+  get mayHaveCovers(): boolean {
+    return this.table.mayHaveCovers
+  }
+
+  awaitsOwner(topic: string): boolean {
+    const shape = shapeOf(topic)
+    if (shape === undefined || this.coversOf(shape).length === 0) return false
+    const { owners } = this.peers
+    const { tenant } = this.space
+    // A publisher that waited for each new topic would be slow, so this watches the whole shape.
+    return owners.linkFor(topic)?.omits(tenant, shape, topic) === undefined && owners.watchShape(tenant, shape, topic)
   }
 
   setExclusive(filter: string, isHeld: boolean): void {
@@ -325,6 +354,25 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.space.routes.clear()
   }
 
+  watch(topic: string): void {
+    const shape = shapeOf(topic)
+    if (shape !== undefined) this.peers.owners.linkFor(topic)?.watchTopic(this.space.tenant, shape, topic)
+  }
+
+  private coversOf(shape: string): ReadonlyArray<Interest> {
+    return this.table.coversOf(shape).filter(({ source }) => this.forwarders.has(source.groupId))
+  }
+
+  /** Visits the covers whose groups may have the topic as a filter. Returns true if its owner could narrow them down, but has not answered. */
+  private matchCovers(topic: string, visit: (cover: Interest) => void): boolean {
+    const shape = shapeOf(topic)
+    const covers = shape === undefined ? [] : this.coversOf(shape)
+    if (shape === undefined || covers.length === 0) return false
+    const omits = this.peers.owners.linkFor(topic)?.omits(this.space.tenant, shape, topic)
+    for (const cover of covers) if (omits?.(cover.source) !== true) visit(cover)
+    return omits === undefined
+  }
+
   private route(topic: string, own: Route["groups"]): PeerRoute | undefined {
     const { forwarders, offline, table } = this
     if (forwarders.size === 0) return undefined
@@ -337,29 +385,37 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       if (known === undefined) matches.push({ forwarder, isStored })
       else known.isStored ||= isStored
     }
+    const addInterest = (interest: Interest) => add(interest.source.groupId, kindsOf(interest))
     const shared: Array<SharedInterest> = []
+    let hasCover = false
     for (const one of offline.table.size === 0 ? [table] : [table, offline.table]) {
-      one.match(topic, (interest) => add(interest.source.groupId, kindsOf(interest)))
-      one.matchKey(topic, (interest) => add(interest.source.groupId, kindsOf(interest)))
+      one.match(topic, (interest) => {
+        if (isCover(interest)) hasCover = true
+        else addInterest(interest)
+      })
+      one.matchKey(topic, addInterest)
       one.matchShared(topic, (subscription) => shared.push(subscription))
     }
+    const isUnanswered = hasCover && this.matchCovers(topic, addInterest)
     const isGuess = offline.unknown.size > 0 && !isNodeFigure(topic)
     if (isGuess) for (const groupId of offline.unknown) add(groupId, storedKind)
     const choices = shared.length === 0 ? [] : this.choicesOf(shared)
-    if (choices.length > 0) return this.sharedRoute(matches, choices, own, isGuess)
-    return matches.length === 0 ? undefined : new PeerRoute(matches, choices, this, isGuess)
+    if (choices.length > 0) return this.sharedRoute(matches, choices, own, isGuess, isUnanswered)
+    return matches.length === 0 ? undefined : new PeerRoute(matches, choices, this, isGuess, isUnanswered)
   }
 
   private sharedRoute(
     matches: ReadonlyArray<PeerMatch>,
     choices: ReadonlyArray<SharedChoice>,
     own: Route["groups"],
-    isGuess: boolean
+    isGuess: boolean,
+    isUnanswered: boolean
   ): PeerRoute {
     const groups = matches.map(({ forwarder, isStored }) => `${forwarder.group.groupId},${isStored}`)
     // No filter contains a null character.
     const signature = [
       isGuess,
+      isUnanswered,
       groups.join(" "),
       own.length,
       ...own.map(groupKey),
@@ -367,7 +423,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     ].join("\0")
     const known = this.routesBySignature.get(signature)
     if (known !== undefined) return known
-    const route = new PeerRoute(matches, choices, this, isGuess)
+    const route = new PeerRoute(matches, choices, this, isGuess, isUnanswered)
     this.prepared()
     if (signature.length <= signatureLengthMax) this.routesBySignature.set(signature, route)
     return route

@@ -127,11 +127,11 @@ export class PublishPath {
         route.peers.pass(message)
         matched += route.peers.count
       }
-      if (matched === 0) counters.unmatched++
+      if (matched === 0 && !route.isReceived) counters.unmatched++
       return matched
     }
     if (!message.retain && !hasOtherReceivers(route) && route.streams.length === 0 && !this.live.isWaiting(message)) {
-      if (matched === 0) counters.unmatched++
+      if (matched === 0 && !route.isReceived) counters.unmatched++
       acknowledger?.acknowledged(token, undefined, matched, -1, -1)
       return matched
     }
@@ -146,7 +146,7 @@ export class PublishPath {
     if (route.streams.length > 0) return true
     const { crowd, groups, logged, peers } = route
     if (message.qos === 0) return false
-    return logged.length > 0 || peers !== undefined || (crowd?.loggedCount ?? 0) > 0 || groups.some(hasFeed)
+    return logged.length > 0 || peers?.mayStore(message.topic) === true || (crowd?.loggedCount ?? 0) > 0 || groups.some(hasFeed)
   }
 
   get isBroadcastQueueFull(): boolean {
@@ -282,7 +282,7 @@ export class PublishPath {
     if (logged && route.crowd !== undefined && this.space.log.crowdSlices.pendingCount > 0)
       this.space.streams.noteCongested(message.publisher, { isCongested: () => publish.offset < 0 && publish.waiting > 0 })
     this.writes.write(publish, logged)
-    if (matched === 0) this.space.counters.unmatched++
+    if (matched === 0 && !route.isReceived) this.space.counters.unmatched++
     publish.done(undefined)
     return matched
   }

@@ -11,6 +11,8 @@ import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 /** Of a filter: 0 nobody wants it, else the sum of these. A shared group adds four times its connected members, and is not live while they are busy. */
 export const liveKind = 1
 export const storedKind = 2
+/** The filter is a shape, and stands only for exact filters that their owners know. Shared groups use this bit for their members. */
+export const coverKind = 4
 export const membersOf = (kinds: number): number => kinds >> 2
 
 /** A busy shared group adds its `waitMs` above the lower 32 bits, which the bit operations on the other parts ignore. */
@@ -48,11 +50,14 @@ const kindsOfGroup = ({ size, durable, isBusy, onlineCount, waitMs }: ToldGroup)
 interface Counts {
   live: number
   stored: number
+  /** Those of `live` and `stored` that have an exact filter of this shape. */
+  covered: number
   /** As the others know it. */
   told: number
 }
 
-const kindsOf = ({ live, stored }: Counts): number => (live > 0 ? liveKind : 0) + (stored > 0 ? storedKind : 0)
+const kindsOf = ({ covered, live, stored }: Counts): number =>
+  (live > 0 ? liveKind : 0) + (stored > 0 ? storedKind : 0) + (covered > 0 && covered === live + stored ? coverKind : 0)
 
 /** What a node says of itself below `$SYS/` is for its own clients; what bridges say of themselves is for all. */
 const isOwnAffair = (filter: string): boolean => filter.startsWith("$SYS/") && !filter.startsWith("$SYS/broker/connection/")
@@ -77,16 +82,30 @@ export class OwnRoutes {
     return this.countsByFilter.size + this.toldByGroup.size === 0 && !this.hasChanges
   }
 
-  /** So many subscriptions more, or fewer. */
-  subscribed(filter: string, isStored: boolean, by: 1 | -1): void {
-    if (isOwnAffair(filter)) return
+  /** Whether the filter has subscriptions, or the other groups still believe so. */
+  has(filter: string): boolean {
+    return this.countsByFilter.has(filter)
+  }
+
+  /** Adds `by` subscriptions to the filter. The number is negative if some have ended. */
+  subscribed(filter: string, isStored: boolean, by: number): void {
+    if (!isOwnAffair(filter)) this.count(filter, isStored, by, false)
+  }
+
+  /** The same for exact filters of this shape, which only their owners learn. */
+  covered(shape: string, isStored: boolean, by: number): void {
+    this.count(shape, isStored, by, true)
+  }
+
+  private count(filter: string, isStored: boolean, by: number, isCovered: boolean): void {
     let counts = this.countsByFilter.get(filter)
     if (counts === undefined) {
-      counts = { live: 0, stored: 0, told: 0 }
+      counts = { live: 0, stored: 0, covered: 0, told: 0 }
       this.countsByFilter.set(filter, counts)
     }
     if (isStored) counts.stored += by
     else counts.live += by
+    if (isCovered) counts.covered += by
     const kinds = kindsOf(counts)
     if (kinds !== counts.told) {
       this.changed.add(filter)

@@ -6,7 +6,7 @@
 import { type KeyFilters, KeyFilterTree } from "../../topics/core/KeyFilterTree.js"
 import { isNodeFigure, keyPrefix } from "../../topics/core/TopicFilter.js"
 import { topicOfKey } from "@effectmq/schemas/RoutingKey"
-import { exclusivePrefix, groupPrefix, storedKind, withoutWait } from "./OwnRoutes.js"
+import { coverKind, exclusivePrefix, groupPrefix, storedKind, withoutWait } from "./OwnRoutes.js"
 
 export interface Interest {
   readonly source: RouteSource
@@ -22,12 +22,14 @@ export class RouteSource {
   hasRestarted = false
   /** A newer report has replaced it. Its filters no longer match, and `sweep` removes them. */
   isRetired = false
-  private readonly usual: ReadonlyArray<Interest> = [1, 2, 3].map((kinds) => ({ source: this, kinds }))
+  private readonly usual: ReadonlyArray<Interest> = [1, 2, 3, 4, 5, 6, 7].map((kinds) => ({ source: this, kinds }))
 
   constructor(
     readonly groupId: number,
     /** Higher in a newer report. */
-    readonly sequence = 0
+    readonly sequence = 0,
+    /** Identifies the activation of the group. */
+    readonly start = ""
   ) {}
 
   interest(kinds: number): Interest {
@@ -38,6 +40,9 @@ export class RouteSource {
 /** The kinds of subscribers that there are now. */
 export const kindsOf = ({ kinds, source }: Interest): number =>
   source.isRetired ? 0 : source.isOffline ? kinds & storedKind : kinds
+
+/** Whether the interest, which is not in a shared subscription, is only a cover. */
+export const isCover = ({ kinds }: Interest): boolean => (kinds & coverKind) !== 0
 
 /** The filter of a shared subscription; undefined if the text is not one. */
 export const filterOfGroup = (text: string): string | undefined =>
@@ -70,6 +75,8 @@ const replaced = (interests: ReadonlyArray<Interest>, source: RouteSource, kinds
 
 export class PeerTable {
   readonly listeners = new Set<TableListener>()
+  /** Some group has reported a cover, which may have ended since. */
+  mayHaveCovers = false
   private readonly filters = new KeyFilterTree<Interests>()
   private readonly sharedByFilter = new KeyFilterTree<Map<string, SharedInterest>>()
 
@@ -80,6 +87,7 @@ export class PeerTable {
   /** With `kinds` 0, the group has no subscriber for the filter any more. */
   set(source: RouteSource, filter: string, kinds: number): void {
     const before = this.filters.get(filter)
+    this.mayHaveCovers ||= (kinds & coverKind) !== 0 && !filter.startsWith(groupPrefix)
     if (before === undefined && kinds !== 0 && !filter.startsWith(groupPrefix)) this.filters.set(filter, source.interest(kinds))
     else this.put(filter, replaced(listOf(before), source, kinds))
     const isOnlyWait =
@@ -95,6 +103,11 @@ export class PeerTable {
   match(topic: string, visit: (interest: Interest) => void): void {
     if (topic.startsWith(groupPrefix)) return
     this.filters.match(topic, (interests) => ("source" in interests ? visit(interests) : interests.forEach(visit)))
+  }
+
+  /** The covers that groups have reported for the shape. */
+  coversOf(shape: string): ReadonlyArray<Interest> {
+    return listOf(this.filters.get(shape)).filter((one) => isCover(one) && kindsOf(one) !== 0)
   }
 
   /** Visits the interests in the binding keys that match the routing key of a topic with a dot. */

@@ -2,12 +2,11 @@
  * The link that another group has opened to this one. The other group publishes on it, and gets wills and possibly routes on it.
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
-import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { forwardTenant, isForwardFrame } from "../forwarding/ForwardFrame.js"
 import type { PeerGroup } from "../PeerGroup.js"
 import type { PeerGroups } from "../PeerGroups.js"
+import { Outbox } from "./Outbox.js"
 import {
   batchSource,
   batchTenant,
@@ -27,8 +26,6 @@ const retryMs = 1000
 const slowStartMs = 5000
 /** How long a welcome waits for wills that are being stored. It must arrive before the caller gives up on it (`JoinDeadline`). */
 const willsMsMax = 5000
-/** A turn ends after this much of a whole table. A group in the same process applies all that it gets in one turn. */
-const tableBytesPerTurn = 32 * 1024
 
 export class InboundLink implements NodeLinkHandler {
   private tenants: Array<NamedTenant> = []
@@ -36,7 +33,7 @@ export class InboundLink implements NodeLinkHandler {
   private readonly logsByTenant = new Map<string, string>()
   private offsets: ReadonlyArray<number> | undefined
   /** Routes and wills that wait for the link, in order. */
-  private readonly outbox = new Fifo<Buffer | Iterator<PeerMessage>>()
+  private readonly outbox: Outbox<PeerMessage>
   private feed: RouteFeed | undefined
   private isWelcomeBegun = false
   private isHandBackBegun = false
@@ -47,8 +44,6 @@ export class InboundLink implements NodeLinkHandler {
   private toldLogChanges = -1
   private readonly toldByTenant = new Map<string, ReadonlyArray<number>>()
   private isFailing = false
-  /** The rest of the outbox waits for the next turn. */
-  private isPaused = false
   /** The frames that have arrived while the group is departing. They give no credit, so the stream's window bounds them. */
   private readonly deferred: Array<readonly [frame: Uint8Array, release: (() => void) | undefined]> = []
 
@@ -58,7 +53,9 @@ export class InboundLink implements NodeLinkHandler {
     private readonly peers: PeerGroups,
     /** `NodeStream.hold`, if the link is a stream. */
     private readonly hold?: () => () => void
-  ) {}
+  ) {
+    this.outbox = new Outbox(link, peers)
+  }
 
   onFrame(frame: Uint8Array): void {
     if (this.isClosed) return
@@ -146,43 +143,19 @@ export class InboundLink implements NodeLinkHandler {
 
   /** A change of wills. */
   tell(word: PeerMessage): void {
-    if (this.isWelcome) this.send(encodeMessage(word))
+    if (this.isWelcome) this.outbox.send(word)
   }
 
   send(frame: Buffer): void {
-    this.outbox.push(frame)
-    this.onDrain()
+    this.outbox.add(frame)
   }
 
   sendAll(words: Iterator<PeerMessage>): void {
-    this.outbox.push(words)
-    this.onDrain()
+    this.outbox.add(words)
   }
 
   onDrain(): void {
-    const { link, outbox } = this
-    let tableBytes = 0
-    while (outbox.size > 0 && !link.saturated && !this.isClosed && !this.isPaused) {
-      if (tableBytes >= tableBytesPerTurn) return this.pause()
-      const first = outbox.peek() as Buffer | Iterator<PeerMessage>
-      const word = Buffer.isBuffer(first) ? undefined : first.next()
-      if (word === undefined) link.send(outbox.shift() as Buffer)
-      else if (word.done === true) outbox.shift()
-      else {
-        const frame = encodeMessage(word.value)
-        tableBytes += frame.length
-        link.send(frame)
-      }
-    }
-  }
-
-  private pause(): void {
-    this.isPaused = true
-    const resume = () => {
-      this.isPaused = false
-      this.onDrain()
-    }
-    inTurnWithRoom("messaging.inbound-link", resume, this.peers)
+    this.outbox.drain()
   }
 
   /** At the end of a tick, tells the other group what it need not keep any more. */
@@ -210,6 +183,7 @@ export class InboundLink implements NodeLinkHandler {
 
   onClose(): void {
     this.isClosed = true
+    this.outbox.close()
     if (this.group.host === this) this.group.host = undefined
     this.feed?.remove(this)
   }

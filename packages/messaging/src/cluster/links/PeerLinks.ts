@@ -3,11 +3,13 @@
  */
 import { type Ownership, untilConfirmed } from "@effectmq/cluster/ownership/Ownership"
 import { generalGroupsOf, groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/placement/Groups"
+import { isFinalized } from "@effectmq/metadata/core/cluster/compatibility"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { streamed } from "@effectmq/network/nodes/NodeStream"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/nodes/NodeTransport"
+import { filtersChannel } from "@effectmq/schemas/rpc/FilterMessages"
 import { brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
 import { MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
@@ -134,8 +136,10 @@ export const make = (
       const open = (link: NodeLink) => (peers.group(otherId) === undefined ? refused(link) : publish(link))
       const messages = { channel: brokerStreamChannel, open: streamed(open) }
       const owned = { channel: retainedChannel, open: streamed((link) => retained.called(otherId, link)) }
+      const filters = { channel: filtersChannel, open: streamed((link) => peers.owners.called(otherId, link)) }
       const target = { nodeId: otherId, address: peer.address }
-      return (retained.calls(otherId) ? [messages, owned] : [messages]).map((link) => ({ ...link, ...target }))
+      const links = [messages, ...(retained.calls(otherId) ? [owned] : []), ...(peers.owners.calls(otherId) ? [filters] : [])]
+      return links.map((link) => ({ ...link, ...target }))
     }
     const connect = Effect.gen(function* () {
       const want = yield* keepLinks(transport)
@@ -158,12 +162,16 @@ export const make = (
         const isOffline = all.some((peer) => peer.isLost && groupIdOf(peer) === groupId)
         retained.followOutage(outageSinceMsOf(image))
         retained.follow(retainedLayoutOf(image, groupId), wasOffline)
+        const groups = [{ groupId, isDedicated: own?.isDedicated === true, isOffline }, ...known]
+        if (wasOffline) peers.owners.follow([])
+        peers.owners.follow(isFinalized(image) && !isOffline ? groups : [])
         if (wasOffline) peers.follow(known, true)
         peers.follow(known, isOffline)
         want(others.filter(({ isLost }) => !isLost).flatMap(linksTo))
       }
       const stop = metadata.onChange((delta) => {
         if (haveGroupsChanged(delta.before, delta.after)) follow(mayHaveGoneOffline(delta, groupId))
+        else if (isFinalized(delta.before) !== isFinalized(delta.after)) follow()
       })
       yield* Effect.addFinalizer(() => Effect.sync(stop))
       follow()
@@ -175,6 +183,10 @@ export const make = (
       yield* transport.accept(
         retainedChannel,
         streamed((stream) => retained.accept(stream))
+      )
+      yield* transport.accept(
+        filtersChannel,
+        streamed((stream) => peers.owners.accept(stream.peerNodeId, stream))
       )
     })
     return { peers, connect, logDrops }

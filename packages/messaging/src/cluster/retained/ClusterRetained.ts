@@ -14,6 +14,8 @@ import type { Message } from "../../messages/Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { RetainedOwners, RetainedWritten } from "../../SpacePeers.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
+import { hasWildcard } from "../../topics/core/TopicFilter.js"
+import { shapeHashOf } from "../owners/shapeOf.js"
 import type { PeerGroups } from "../PeerGroups.js"
 import type { PeerGroupsParts } from "../PeerGroupsParts.js"
 import type { TenantPeers } from "../TenantPeers.js"
@@ -49,6 +51,8 @@ const settleTicks = 10
 const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
+/** Such messages are told apart by a hash of their shape, so that the states of devices do not slow the subscriptions to their commands. */
+const shapeBuckets = 64
 
 const noRoom = definiteError({
   reason: "full",
@@ -375,13 +379,15 @@ export class ClusterRetained {
     const { retained, tenant: name } = tenant.space
     const cluster = this
     let liveAtTick = Number.NEGATIVE_INFINITY
+    const liveAtTickByShape = new Float64Array(shapeBuckets).fill(liveAtTick)
     const host: CursorHost = {
       get plan() {
         return cluster.plan
       },
-      whenRouted: (done) => {
+      whenRouted: (filter, done) => {
+        const matchedAtTick = hasWildcard(filter) ? liveAtTick : liveAtTickByShape[shapeHashOf(filter) % shapeBuckets]
         // The other groups may know the filter already. An empty change makes them finish their writes all the same.
-        if (this.ticks - liveAtTick < recentTicks) peers.markRoutes(tenant)
+        if (this.ticks - matchedAtTick < recentTicks) peers.markRoutes(tenant)
         peers.whenTold(done)
       },
       groupsFor: (filter) => this.groupsFor(filter),
@@ -407,7 +413,7 @@ export class ClusterRetained {
       },
       noteDropped: (message, error) => this.noteDropped(tenant, message, error),
       noteLive: (message) => {
-        liveAtTick = this.ticks
+        liveAtTick = liveAtTickByShape[shapeHashOf(message.topic) % shapeBuckets] = this.ticks
         readers.noteLive(name, message)
       },
       find: (filter, position = 0) => new MergedCursor(host, name, filter, position, { mark: readers.mark, atMs: time.nowMs() })

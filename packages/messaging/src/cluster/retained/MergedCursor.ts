@@ -19,7 +19,7 @@ export interface Moment {
 export interface CursorHost {
   /** Changes whenever the groups that have to be asked may change. */
   readonly plan: number
-  whenRouted(done: () => void): void
+  whenRouted(filter: string, done: () => void): void
   /** undefined if it is better to wait. The host calls `wake` later. */
   groupsFor(filter: string): ReadonlyArray<number> | undefined
   read(groupId: number, request: PageRequest, done: (page: Page) => void): void
@@ -148,7 +148,7 @@ export class MergedCursor implements RemoteCursor {
     const { host } = this
     if (this.routing === "needed") {
       this.routing = "awaited"
-      host.whenRouted(() => {
+      host.whenRouted(this.filter, () => {
         this.routing = "done"
         this.wake()
       })

@@ -23,6 +23,8 @@ export interface RouteContext {
   readonly groupId: number
   /** Counts a prepared route against the tenant's limit. */
   prepared(): void
+  /** Asks the topic's owner which groups have it as an exact filter. */
+  watch(topic: string): void
 }
 
 /** A tree with one level for each shared subscription. Its leaves hold the outcome of that series of choices. */
@@ -60,11 +62,15 @@ export class PeerRoute implements PeerMatches {
     private readonly choices: ReadonlyArray<SharedChoice>,
     private readonly context: RouteContext,
     /** One of the groups gets all messages, because its subscriptions are unknown. */
-    private readonly isGuess = false
+    private readonly isGuess = false,
+    /** The route has all groups with a cover for the topic, because its owner has not answered. */
+    private readonly isUnanswered = false
   ) {}
 
   share(message: Message, route: Route): Route {
     const { choices } = this
+    // Receivers look up routes too, so only a message that is forwarded begins a watch.
+    if (this.isUnanswered) this.context.watch(message.topic)
     if (choices.length === 0 && !this.isGuess) return route
     if (this.root === undefined || !areSameGroups(route.groups, this.groups)) {
       this.root = { parent: undefined, chosen: 0, next: [], outcome: undefined }
@@ -87,6 +93,13 @@ export class PeerRoute implements PeerMatches {
 
   get count(): number {
     return this.matches.length
+  }
+
+  mayStore(topic: string): boolean {
+    if (!this.isUnanswered) return true
+    // A message that the quota refuses never reaches `share`.
+    this.context.watch(topic)
+    return this.choices.length > 0 || this.matches.some(({ isStored }) => isStored)
   }
 
   pass(message: Message): void {

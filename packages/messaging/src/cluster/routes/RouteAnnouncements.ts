@@ -44,12 +44,17 @@ export class RouteAnnouncements {
 
   constructor(private readonly parts: RouteAnnouncementsParts) {
     const { time, wake } = parts
-    this.batches = new RouteBatches({ time, wake, processCount: () => this.feedsByRouter.size, send: () => this.send() })
+    this.batches = new RouteBatches({ time, wake, processCount: () => this.processCount, send: () => this.send() })
   }
 
   /** The number of the latest change that was sent. */
   get number(): number {
     return this.lastNumber
+  }
+
+  /** The number of processes that get the announcements. */
+  get processCount(): number {
+    return this.feedsByRouter.size
   }
 
   /** The tenant's changes go out with the next announcement. */

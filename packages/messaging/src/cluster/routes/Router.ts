@@ -28,15 +28,6 @@ export class RouteReport extends RouteSource {
   /** The number of its latest change; -1 until the whole table has arrived. */
   number = -1
   isOpen = true
-
-  constructor(
-    groupId: number,
-    sequence: number,
-    /** Identifies the activation of the group. */
-    readonly start: string
-  ) {
-    super(groupId, sequence)
-  }
 }
 
 export const tickMs = 200

@@ -25,6 +25,8 @@ import { topicHash } from "../../topics/core/topicHash.js"
 export interface RouteWatcher {
   /** `isStored`: QoS 1 and 2 reach the subscriber by way of the log. */
   subscribed(filter: string, isStored: boolean, by: 1 | -1): void
+  /** A binding of AMQP has come or gone. It counts as a stored subscription. */
+  bound(filter: string, by: 1 | -1): void
   /** Members of a shared group came, went, or are connected or not. */
   grouped(group: SharedGroup): void
 }

@@ -1,0 +1,118 @@
+/**
+ * Divides a tenant's subscriptions in this shard group into those that all groups learn, and exact filters that only their owners learn.
+ *
+ * Invariant: every subscription counts in `OwnRoutes`, either under its own filter or under its shape, which is then its *cover*.
+ */
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import type { RouteWatcher } from "../../routing/core/RouteTable.js"
+import type { OwnRoutes, ToldGroup } from "../core/OwnRoutes.js"
+import { slotOf } from "./OwnerLayout.js"
+import { shapeOf } from "./shapeOf.js"
+
+/** The first subscriptions of a shape are announced to all groups. So few cost less than the questions of their publishers would. */
+export const announcedPerShapeMax = 8
+
+export interface CoveredFilter {
+  readonly filter: string
+  readonly slot: number
+  live: number
+  stored: number
+  /** The latest change for its owner has added it. */
+  isRegistered: boolean
+  /** It is announced to all groups too, because its owner did not confirm it in time. */
+  isAnnounced: boolean
+}
+
+export interface CoverHost {
+  /** Whether the cluster has owners. */
+  readonly hasOwners: boolean
+  /** The filters have changes to `take`. */
+  mark(filters: CoveredFilters): void
+}
+
+const hasSubscribers = ({ live, stored }: CoveredFilter): boolean => live + stored > 0
+
+export class CoveredFilters implements RouteWatcher {
+  /** By slot, so that the filters of one owner are found without a pass over all. */
+  private readonly filtersBySlot = new Map<number, Map<string, CoveredFilter>>()
+  private readonly countsByShape = new LargeMap<string, number>()
+  private readonly changed = new Set<CoveredFilter>()
+
+  constructor(
+    readonly tenant: string,
+    private readonly own: OwnRoutes,
+    private readonly host: CoverHost
+  ) {}
+
+  get isEmpty(): boolean {
+    return this.filtersBySlot.size === 0
+  }
+
+  subscribed(filter: string, isStored: boolean, by: 1 | -1): void {
+    const { own } = this
+    const shape = shapeOf(filter)
+    if (shape === undefined) return own.subscribed(filter, isStored, by)
+    const count = (this.countsByShape.get(shape) ?? 0) + by
+    if (count === 0) this.countsByShape.delete(shape)
+    else this.countsByShape.set(shape, count)
+    const slot = slotOf(filter)
+    let covered = this.filtersBySlot.get(slot)?.get(filter)
+    if (covered === undefined && count > announcedPerShapeMax && this.host.hasOwners && !own.has(filter))
+      covered = this.add(filter, slot)
+    if (covered === undefined || covered.isAnnounced) own.subscribed(filter, isStored, by)
+    if (covered === undefined) return
+    if (isStored) covered.stored += by
+    else covered.live += by
+    own.covered(shape, isStored, by)
+    if (covered.isRegistered === hasSubscribers(covered)) return
+    this.changed.add(covered)
+    this.host.mark(this)
+  }
+
+  bound(filter: string, by: 1 | -1): void {
+    this.own.subscribed(filter, true, by)
+  }
+
+  grouped(group: ToldGroup): void {
+    this.own.grouped(group)
+  }
+
+  /** Returns the filters whose `isRegistered` has changed since the last call. */
+  take(): ReadonlyArray<CoveredFilter> {
+    const changes: Array<CoveredFilter> = []
+    for (const covered of this.changed) {
+      const isWanted = hasSubscribers(covered)
+      if (isWanted !== covered.isRegistered) changes.push(covered)
+      covered.isRegistered = isWanted
+      if (!isWanted) this.remove(covered)
+    }
+    this.changed.clear()
+    return changes
+  }
+
+  /** From now on, all groups learn the filter itself. */
+  announce(covered: CoveredFilter): void {
+    if (covered.isAnnounced) return
+    covered.isAnnounced = true
+    if (covered.live > 0) this.own.subscribed(covered.filter, false, covered.live)
+    if (covered.stored > 0) this.own.subscribed(covered.filter, true, covered.stored)
+  }
+
+  /** The filters that were taken. The iteration may go on across changes. */
+  *registered(isChosen: (slot: number) => boolean): Generator<string> {
+    for (const [slot, filters] of this.filtersBySlot) {
+      if (isChosen(slot)) for (const { filter, isRegistered } of filters.values()) if (isRegistered) yield filter
+    }
+  }
+
+  private add(filter: string, slot: number): CoveredFilter {
+    const covered = { filter, slot, live: 0, stored: 0, isRegistered: false, isAnnounced: false }
+    this.filtersBySlot.set(slot, (this.filtersBySlot.get(slot) ?? new Map<string, CoveredFilter>()).set(filter, covered))
+    return covered
+  }
+
+  private remove({ filter, slot }: CoveredFilter): void {
+    const filters = this.filtersBySlot.get(slot)
+    if (filters?.delete(filter) === true && filters.size === 0) this.filtersBySlot.delete(slot)
+  }
+}

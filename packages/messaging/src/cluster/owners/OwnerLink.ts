@@ -1,0 +1,235 @@
+/**
+ * The link that this shard group has opened to an owner of exact filters, with the owner's answers about the topics that this group publishes to.
+ *
+ * Invariants
+ * - `omits` is true only if the owner has answered for the topic, and has all filters of that activation of the group.
+ * - The owner learns that an answer is no longer used only after the retained publishes that relied on it have reached their holders.
+ */
+import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
+import type { Time } from "@effectmq/runtime/clock/Time"
+import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
+import { FromFilterOwner, type ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { LargeSet } from "../../collections/LargeSet.js"
+import type { RouteTable } from "../../routing/core/RouteTable.js"
+import type { RouteSource } from "../core/PeerTable.js"
+import { Outbox } from "../links/Outbox.js"
+import { OwnerLayout } from "./OwnerLayout.js"
+import { shapeKeyOf } from "./shapeOf.js"
+
+export interface OwnerLinkParts {
+  readonly ownerId: number
+  readonly time: Pick<Time, "afterTick" | "uptimeMs">
+  /** The most topics that are watched one by one on this link. */
+  readonly topicsMax: number
+  routesOf(tenant: string): Pick<RouteTable, "changed" | "invalidate"> | undefined
+  /** Calls back once this group has finished all that a confirmation of routes must wait for. */
+  whenSettled(done: () => void): void
+  confirmed(number: number): void
+}
+
+/** The watched topics of one shape. */
+interface Watch {
+  readonly id: number
+  readonly tenant: string
+  readonly shape: string
+  readonly begunAtMs: number
+  /** Whether the owner has answered for the topic. It is undefined if the whole shape is watched. */
+  readonly topics: Map<string, boolean> | undefined
+  isWholeAnswered: boolean
+  unsentTopics: Array<string>
+  readonly filtersByGroup: Map<number, LargeSet<string>>
+  /** A route has needed the watch since the last `expire`. */
+  isUsed: boolean
+}
+
+/** An activation whose filters the owner has completely. */
+interface Completed {
+  readonly start: string
+  /** Set for an offline group. The owner has only the filters that it owned in this earlier layout. */
+  readonly layout: OwnerLayout | undefined
+}
+
+/** How long a publisher that needs an exact route waits for a whole shape. */
+const answerMsMax = 3000
+
+export class OwnerLink implements NodeLinkHandler {
+  private readonly outbox: Outbox<ToFilterOwner>
+  private readonly watchesByKey = new Map<string, Watch>()
+  private readonly watchesById = new Map<number, Watch>()
+  private readonly completedByGroup = new Map<number, Completed>()
+  private lastId = 0
+  private topicCount = 0
+  private isClosed = false
+
+  constructor(
+    private readonly link: NodeLink,
+    layoutId: string,
+    private readonly parts: OwnerLinkParts
+  ) {
+    this.outbox = new Outbox(link, parts.time)
+    this.say({ is: "hello", layout: layoutId })
+    parts.whenSettled(() => this.say({ is: "joined" }))
+  }
+
+  /** The message overtakes what `sendAll` has not sent yet. */
+  say(message: ToFilterOwner): void {
+    if (!this.isClosed) this.link.send(Buffer.from(JSON.stringify(message)))
+  }
+
+  sendAll(messages: Iterator<ToFilterOwner>): void {
+    this.outbox.add(messages)
+  }
+
+  /** Returns a test of whether a group certainly lacks the exact filter, or undefined if the owner has not answered for the topic. */
+  omits(tenant: string, shape: string, topic: string): ((source: RouteSource) => boolean) | undefined {
+    const watch = this.watchesByKey.get(shapeKeyOf(tenant, shape))
+    if (watch === undefined) return undefined
+    watch.isUsed = true
+    if (!watch.isWholeAnswered && watch.topics?.get(topic) !== true) return undefined
+    return ({ groupId, start }) => {
+      const completed = this.completedByGroup.get(groupId)
+      if (completed?.start !== start) return false
+      if (completed.layout !== undefined && completed.layout.ownerOf(topic) !== this.parts.ownerId) return false
+      return watch.filtersByGroup.get(groupId)?.has(topic) !== true
+    }
+  }
+
+  watchTopic(tenant: string, shape: string, topic: string): void {
+    if (this.isClosed) return
+    const watch = this.watchesByKey.get(shapeKeyOf(tenant, shape)) ?? this.begin(tenant, shape, new Map())
+    if (watch.topics === undefined || watch.topics.has(topic)) return
+    watch.topics.set(topic, false)
+    if (watch.unsentTopics.push(topic) === 1) this.parts.time.afterTick(() => this.sendTopics(watch))
+    if (++this.topicCount <= this.parts.topicsMax) return
+    let largest = watch
+    for (const other of this.watchesById.values()) if ((other.topics?.size ?? 0) > (largest.topics?.size ?? 0)) largest = other
+    this.watchShape(largest.tenant, largest.shape)
+  }
+
+  /** Watches all topics of the shape. Returns whether it is worth waiting for the answer. */
+  watchShape(tenant: string, shape: string): boolean {
+    if (this.isClosed) return false
+    let watch = this.watchesByKey.get(shapeKeyOf(tenant, shape))
+    if (watch === undefined || watch.topics !== undefined) {
+      if (watch !== undefined) this.end(watch)
+      watch = this.begin(tenant, shape, undefined)
+      this.say({ is: "watch", id: watch.id, tenant, shape })
+    }
+    return !watch.isWholeAnswered && this.parts.time.uptimeMs() < watch.begunAtMs + answerMsMax
+  }
+
+  /** Ends the watches that no route has needed since the last call. The routes are computed anew, which shows the need for the others. */
+  expire(): void {
+    for (const watch of this.watchesById.values()) {
+      if (!watch.isUsed) this.end(watch)
+      watch.isUsed = false
+    }
+    this.invalidateRoutes()
+  }
+
+  /** The tenant is retired. */
+  forget(tenant: string): void {
+    for (const watch of this.watchesById.values()) if (watch.tenant === tenant) this.end(watch)
+  }
+
+  onFrame(frame: Uint8Array): void {
+    if (this.isClosed) return
+    const message = parseChecked(FromFilterOwner, frame)
+    switch (message.is) {
+      case "confirmed":
+        return this.parts.confirmed(message.number)
+      case "begin":
+        this.completedByGroup.delete(message.groupId)
+        for (const { filtersByGroup } of this.watchesById.values()) filtersByGroup.delete(message.groupId)
+        return this.invalidateRoutes()
+      case "complete":
+        return this.completed(message)
+      case "filters":
+        return this.learn(message)
+      case "answered":
+        return this.answered(message)
+      case "check":
+        return this.parts.whenSettled(() => this.say({ is: "applied", number: message.number }))
+      default:
+        return
+    }
+  }
+
+  onDrain(): void {
+    this.outbox.drain()
+  }
+
+  close(reason: string): void {
+    this.onClose()
+    this.link.close(reason)
+  }
+
+  onClose(): void {
+    this.isClosed = true
+    this.outbox.close()
+    this.invalidateRoutes()
+    this.watchesByKey.clear()
+    this.watchesById.clear()
+  }
+
+  private begin(tenant: string, shape: string, topics: Watch["topics"]): Watch {
+    const watch: Watch = {
+      id: ++this.lastId,
+      tenant,
+      shape,
+      begunAtMs: this.parts.time.uptimeMs(),
+      topics,
+      isWholeAnswered: false,
+      unsentTopics: [],
+      filtersByGroup: new Map(),
+      isUsed: true
+    }
+    this.watchesByKey.set(shapeKeyOf(tenant, shape), watch)
+    this.watchesById.set(watch.id, watch)
+    return watch
+  }
+
+  private end({ id, shape, tenant, topics }: Watch): void {
+    this.watchesByKey.delete(shapeKeyOf(tenant, shape))
+    this.watchesById.delete(id)
+    this.topicCount -= topics?.size ?? 0
+    this.parts.routesOf(tenant)?.changed(shape)
+    this.parts.whenSettled(() => this.say({ is: "unwatch", id }))
+  }
+
+  private sendTopics(watch: Watch): void {
+    const { id, shape, tenant, unsentTopics: topics } = watch
+    watch.unsentTopics = []
+    if (this.watchesById.has(id)) this.say({ is: "watch", id, tenant, shape, topics })
+  }
+
+  private completed({ groupId, ownerIds, start }: Extract<FromFilterOwner, { readonly is: "complete" }>): void {
+    const layout = ownerIds && new OwnerLayout(ownerIds.map((ownerId) => ({ groupId: ownerId, isDedicated: false })))
+    this.completedByGroup.set(groupId, { start, layout })
+    this.invalidateRoutes()
+  }
+
+  private learn({ added, groupId, id, removed }: Extract<FromFilterOwner, { readonly is: "filters" }>): void {
+    const watch = this.watchesById.get(id)
+    if (watch === undefined) return
+    const filters = watch.filtersByGroup.get(groupId) ?? new LargeSet<string>()
+    watch.filtersByGroup.set(groupId, filters)
+    for (const filter of added) filters.add(filter)
+    for (const filter of removed) filters.delete(filter)
+    const routes = this.parts.routesOf(watch.tenant)
+    for (const filter of [...added, ...removed]) routes?.changed(filter)
+  }
+
+  private answered({ id, topics }: Extract<FromFilterOwner, { readonly is: "answered" }>): void {
+    const watch = this.watchesById.get(id)
+    if (watch === undefined) return
+    if (topics === undefined) watch.isWholeAnswered = true
+    for (const topic of topics ?? []) watch.topics?.set(topic, true)
+    const routes = this.parts.routesOf(watch.tenant)
+    for (const filter of topics ?? [watch.shape]) routes?.changed(filter)
+  }
+
+  private invalidateRoutes(): void {
+    for (const { tenant } of this.watchesById.values()) this.parts.routesOf(tenant)?.invalidate()
+  }
+}
