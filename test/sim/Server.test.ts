@@ -45,8 +45,9 @@ it("clients of running nodes notice no restart, drain, balancing, or added or re
 it("consumers get the same promises on one node, on three, and through planned moves", {
   timeout: sized({ test: 900_000, full: 3_600_000 })
 }, async () => {
-  const { sum } = await expectSeedsToPass("consumers", sized({ test: 4, full: 40 }))
+  const { sum } = await expectSeedsToPass("consumers", sized({ test: 5, full: 40 }))
   const happenings = [
+    "routes that an owner narrowed",
     "shared messages that a member left to another",
     "queue messages that a consumer left to another",
     "refusals of a second exclusive consumer",

@@ -470,6 +470,20 @@ export const mutants = {
     replace: "Promise.resolve()",
     seed: 1
   },
+  "the owner of a filter does not wait for its watchers": {
+    suite: "consumers",
+    path: "packages/messaging/src/cluster/owners/OwnedFilters.ts",
+    find: "caller.notified.add(watcher)",
+    replace: "",
+    seed: 5
+  },
+  "a watcher ignores a new filter": {
+    suite: "consumers",
+    path: "packages/messaging/src/cluster/owners/OwnerLink.ts",
+    find: "for (const filter of added) filters.add(filter)",
+    replace: "",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/groups/LocalGroup.ts",

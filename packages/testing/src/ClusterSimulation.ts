@@ -13,6 +13,7 @@ import { ApplicationRun, withHostNames } from "./application/ApplicationRun.js"
 import { amqpWorkload } from "./workloads/amqpWorkload.js"
 import { compareReplicas } from "./cluster/compareReplicas.js"
 import { consumerWorkload } from "./workloads/consumers/consumerWorkload.js"
+import { fleetWorkload } from "./workloads/fleetWorkload.js"
 import { hopWorkload } from "./workloads/hopWorkload.js"
 import { kafkaWorkload } from "./workloads/kafkaWorkload.js"
 import { ledgerWorkload } from "./workloads/ledger/ledgerWorkload.js"
@@ -36,6 +37,7 @@ const workloads = {
   transactions: transactionWorkload,
   residents: residentWorkload,
   consumers: consumerWorkload,
+  fleet: fleetWorkload,
   hops: hopWorkload,
   ledger: ledgerWorkload,
   s3: s3Workload
@@ -50,6 +52,7 @@ export interface ClusterSimulationOptions {
    * `residents` adds MQTT and AMQP clients that must not notice any move. It is for `plannedScenarioOf`.
    * `consumers` adds consumers of all protocols that join, stall and leave. It is for scenarios without faults, on up to three nodes
    * that are neither added nor removed. The composition must set `rocketmq.enabled`.
+   * `fleet` adds MQTT devices that keep subscribing to new topics, and must get a message that is published right after each SUBACK.
    * `ledger` follows messages through rules, bindings and delays while users, quotas and rules change. It runs alone, and needs `auth.allowAnonymous`.
    * `s3` adds a bucket, and Kafka clients of topics in it. The composition must set `storage.s3.bucket`, `storage.s3.endpoint` and a tier.
    */

@@ -2,6 +2,8 @@
  * Several nodes in one process, each with a tenant's space, that reach each other by links in memory. What the metadata say is said by the
  * test.
  */
+import { recordLevel } from "@effectmq/metadata/core/cluster/compatibility"
+import { apply } from "@effectmq/metadata/core/image/apply"
 import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import { type Delta, deltaOf } from "@effectmq/metadata/core/image/Delta"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -94,6 +96,13 @@ export class PeerCluster {
   unregister(nodeId: number): void {
     const before = this.image
     this.image = { ...before, version: before.version + 1, nodesById: before.nodesById.delete(String(nodeId)) }
+    for (const listener of this.listeners) listener(deltaOf(before, this.image))
+  }
+
+  /** Records the cluster's compatibility level. */
+  setLevel(level: number): void {
+    const before = this.image
+    this.image = apply(before, recordLevel(level, before.version + 1), before.version + 1)
     for (const listener of this.listeners) listener(deltaOf(before, this.image))
   }
 

@@ -1,0 +1,258 @@
+/**
+ * Exact filters have owners. Publishers reach their subscribers before, with and without the owner's answer.
+ */
+import { newestLevel, previousLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { PeerTable } from "../src/cluster/core/PeerTable.js"
+import { announcedPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
+import { watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
+import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
+import { OwnerLayout, slotOf } from "../src/cluster/owners/OwnerLayout.js"
+import { OwnerLink } from "../src/cluster/owners/OwnerLink.js"
+import { shapeHashOf, shapeOf } from "../src/cluster/owners/shapeOf.js"
+import type { TenantPeers } from "../src/cluster/TenantPeers.js"
+import { eventually, PeerCluster } from "./support/PeerCluster.js"
+import type { TestSubscriber } from "./support/World.js"
+
+const layoutOf = (...groupIds: ReadonlyArray<number>) =>
+  new OwnerLayout(groupIds.map((groupId) => ({ groupId, isDedicated: false })))
+const layout = layoutOf(1, 2, 3, 4)
+
+let cluster: PeerCluster
+let lastId = 0
+beforeEach(async () => {
+  cluster = await PeerCluster.start(1, 2, 3, 4)
+})
+afterEach(() => {
+  vi.restoreAllMocks()
+  return cluster.remove()
+})
+
+const topicOwnedBy = (ownerId: number): string => {
+  for (;;) if (layout.ownerOf(`devices/${++lastId}/commands`) === ownerId) return `devices/${lastId}/commands`
+}
+
+/** Gives the node so many filters of the shape that it has a cover. */
+const addFleet = (nodeId: number, isDurable = false): TestSubscriber => {
+  const fleet = cluster.subscriber(nodeId, "fleet", isDurable)
+  for (let at = 0; at <= announcedPerShapeMax; at++) fleet.subscribe(`devices/fleet-${nodeId}-${at}/commands`)
+  return fleet
+}
+
+const withFleets = async (isDurable = false) => {
+  for (const nodeId of [2, 3]) addFleet(nodeId, isDurable)
+  await Promise.all([cluster.routed(2), cluster.routed(3)])
+}
+
+/** The number of groups to which node 1 forwards the topic. */
+const receiverCount = (topic: string) => cluster.space(1).routes.routeWithCrowd(topic).peers?.count ?? 0
+const logged = (nodeId: number) =>
+  cluster
+    .space(nodeId)
+    .log.ends()
+    .reduce((sum, end) => sum + end, 0)
+
+/** Node 1 learns that no group has the topic as a filter. A message that finds no link to the owner asks nothing, so this repeats it. */
+const watch = (topic: string) =>
+  eventually(() => {
+    cluster.publish(1, topic, "early", { qos: 0 })
+    expect(receiverCount(topic)).toBe(0)
+  })
+
+const subscribe = async (nodeId: number, filter: string, isDurable = false): Promise<TestSubscriber> => {
+  const subscriber = cluster.subscriber(nodeId, `client-${++lastId}`, isDurable).subscribe(filter)
+  await cluster.routed(nodeId)
+  return isDurable ? subscriber.follow() : subscriber
+}
+const withoutEarly = ({ received }: TestSubscriber) => received.filter((text) => text !== "early")
+
+it("shapes, slots and owners are frozen, because all groups must agree on them", () => {
+  const shapesByTopic = {
+    "devices/17/commands": "devices/+/commands",
+    "v1/a2//3": "+/+//+",
+    "/7/": "/+/",
+    "reply/abcdefghijklmnop": "reply/+",
+    "reply/abcdefghijklmno": undefined,
+    "$SYS/1": undefined,
+    "hosts/10.0.0.1": undefined,
+    "devices/1/#": undefined,
+    "devices/1/+": undefined,
+    [`1/${"a/".repeat(127)}`]: `+/${"a/".repeat(127)}`,
+    [`1/${"a/".repeat(127)}a`]: undefined
+  }
+  expect(Object.keys(shapesByTopic).map(shapeOf)).toEqual(Object.values(shapesByTopic))
+  const filters = ["devices/17/commands", "devices/18/commands", "reply/1", "räume/2"]
+  expect([layout.id, filters.map(slotOf), filters.map((filter) => layout.ownerOf(filter))]).toEqual([
+    "1,2,3,4/1,2,3,4",
+    [376, 377, 537, 235],
+    [3, 4, 1, 2]
+  ])
+  expect(shapeHashOf("devices/17/state")).toBe(shapeHashOf("devices/lamp-2/state"))
+  expect(shapeHashOf("devices/17/state")).not.toBe(shapeHashOf("devices/17/commands"))
+})
+
+it("a subscription is sent to its owner, and to no other group", async () => {
+  await withFleets()
+  await watch(topicOwnedBy(4))
+  const learned = vi.spyOn(PeerTable.prototype, "set")
+  const handled = vi.spyOn(OwnedFilters.prototype, "handle")
+  const topic = topicOwnedBy(4)
+  await subscribe(2, topic)
+  const changes = handled.mock.calls.flatMap(([, message]) => (message.is === "filters" ? message.added : []))
+  expect([learned.mock.calls, changes.filter((filter) => filter === topic)]).toEqual([[], [topic]])
+})
+
+it.each([0, 1, 2] as const)("messages of QoS %i keep their order while the owner narrows their route", async (qos) => {
+  await withFleets(true)
+  const topic = topicOwnedBy(4)
+  const subscriber = await subscribe(2, topic)
+  expect(receiverCount(topic)).toBe(2)
+  const texts: Array<string> = []
+  await eventually(() => {
+    const count = receiverCount(topic)
+    cluster.publish(1, topic, String(texts.push(String(texts.length + 1))), { qos })
+    expect(count).toBe(1)
+  })
+  await eventually(() => expect(subscriber.received).toEqual(texts))
+  expect([logged(3), cluster.space(3).counters.unmatched]).toEqual([0, 0])
+})
+
+it.each([1, 2, 4])("a watcher follows a filter that group %i owns before its change is confirmed", async (ownerId) => {
+  await withFleets()
+  const topic = topicOwnedBy(ownerId)
+  await watch(topic)
+  const subscriber = await subscribe(2, topic)
+  expect(receiverCount(topic)).toBe(1)
+  cluster.space(2).unsubscribe(subscriber, topic, undefined)
+  await cluster.routed(2)
+  expect(receiverCount(topic)).toBe(0)
+})
+
+it("a wildcard filter with the text of a cover gets everything, whichever came first", async () => {
+  await subscribe(2, "devices/+/commands")
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await eventually(() => {
+    cluster.publish(1, topic, "early", { qos: 0 })
+    expect(receiverCount(topic)).toBe(1)
+  })
+  const later = await subscribe(3, "devices/+/commands")
+  expect(receiverCount(topic)).toBe(2)
+  cluster.space(3).unsubscribe(later, "devices/+/commands", undefined)
+  await cluster.routed(3)
+  expect(receiverCount(topic)).toBe(1)
+})
+
+it("a filter whose owner is silent is announced to all groups", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  vi.spyOn(OwnedFilters.prototype, "handle").mockImplementation(() => {})
+  const subscriber = await subscribe(2, topic)
+  await cluster.send(1, topic, "arrives")
+  expect(withoutEarly(subscriber)).toEqual(["arrives"])
+})
+
+it("an owner that has restarted confirms nothing while a watcher may rely on its earlier answers", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  // Node 1 keeps its answers, as if it had not noticed the end of the link.
+  const { owners } = (cluster.space(1).peers as TenantPeers)["peers"]
+  const stale = owners.linkFor(topic) as OwnerLink
+  vi.spyOn(stale, "onClose").mockImplementation(() => {})
+  vi.spyOn(owners as never, "called").mockReturnValue({ onFrame: () => {}, onClose: () => {} } as never)
+  await cluster.stop(4)
+  await cluster.start(4)
+  expect(receiverCount(topic)).toBe(0)
+  await subscribe(2, topic)
+  expect(receiverCount(topic)).toBe(1)
+})
+
+it("the owner's answers about an earlier activation do not omit a group", async () => {
+  await withFleets(true)
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  vi.spyOn(OwnerLink.prototype, "onFrame").mockImplementation(() => {})
+  await cluster.stop(2)
+  await cluster.start(2, () => void addFleet(2, true).subscribe(topic))
+  await eventually(() => expect(receiverCount(topic)).toBe(1))
+})
+
+it("subscriptions work while their owner is offline, and after its return", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  await cluster.stop(4)
+  cluster.say(4, 1)
+  const subscriber = await subscribe(2, topic)
+  await cluster.send(1, topic, "without")
+  cluster.say(4, undefined)
+  await cluster.start(4)
+  await cluster.send(1, topic, "with")
+  await watch(topicOwnedBy(4))
+  await cluster.send(1, topic, "again")
+  expect(withoutEarly(subscriber)).toEqual(["without", "with", "again"])
+})
+
+it("an offline group gets the messages of its persistent filters, and those of others are kept only if it was their owner", async () => {
+  await withFleets()
+  const topics = [1, 2, 4].map(topicOwnedBy)
+  for (const topic of topics) await subscribe(2, topic, true)
+  await watch(topicOwnedBy(1))
+  await watch(topicOwnedBy(4))
+  await cluster.stop(2)
+  cluster.say(2, 1)
+  const [known, unknown] = [topicOwnedBy(4), topicOwnedBy(2)]
+  await watch(known)
+  for (const text of ["first", "second"]) for (const topic of [...topics, known, unknown]) await cluster.send(1, topic, text)
+  expect(logged(1)).toBe(8)
+  await cluster.stop(1)
+  await cluster.start(1)
+  await cluster.send(1, topics[2], "after a restart")
+  cluster.say(2, undefined)
+  let session: TestSubscriber | undefined
+  await cluster.start(2, () => {
+    session = addFleet(2, true)
+    for (const topic of topics) session.subscribe(topic)
+    session.follow()
+  })
+  await eventually(() => expect(session?.received).toHaveLength(7))
+})
+
+it("a publisher of one-off topics watches their shape, and then asks nothing more", async () => {
+  await withFleets()
+  for (const ownerId of layout.ownerIds) await watch(topicOwnedBy(ownerId))
+  for (let at = 0; at < watchedTopicsMax * 1.2; at++) cluster.publish(1, `devices/once-${at}/commands`, "", { qos: 0 })
+  const topics = layout.ownerIds.map(topicOwnedBy)
+  await eventually(() => expect(topics.map(receiverCount)).toEqual([0, 0, 0, 0]))
+  for (const topic of topics) await subscribe(3, topic)
+  expect([...topics, `devices/fleet-2-${announcedPerShapeMax}/commands`].map(receiverCount)).toEqual([1, 1, 1, 1, 1])
+})
+
+it("a watch ends when no route has needed it for a period", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  const link = (cluster.space(1).peers as TenantPeers)["peers"].owners.linkFor(topic) as OwnerLink
+  for (const _ of [1, 2, 3]) {
+    link.expire()
+    expect(receiverCount(topic)).toBe(0)
+  }
+  link.expire()
+  link.expire()
+  expect(receiverCount(topic)).toBe(2)
+})
+
+it("filters get owners only once the upgrade is finished", async () => {
+  cluster.setLevel(previousLevel)
+  const handled = vi.spyOn(OwnedFilters.prototype, "handle")
+  await withFleets()
+  const [before, after] = [topicOwnedBy(4), topicOwnedBy(4)]
+  await subscribe(2, before)
+  expect([handled.mock.calls, cluster.space(1).peers?.mayHaveCovers]).toEqual([[], false])
+  cluster.setLevel(newestLevel)
+  await subscribe(2, after)
+  await watch(topicOwnedBy(4))
+  expect([cluster.space(1).peers?.mayHaveCovers, receiverCount(before), receiverCount(after)]).toEqual([true, 1, 1])
+})
