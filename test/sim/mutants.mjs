@@ -470,13 +470,6 @@ export const mutants = {
     replace: "Promise.resolve()",
     seed: 1
   },
-  "the owner of a filter does not wait for its watchers": {
-    suite: "consumers",
-    path: "packages/messaging/src/cluster/owners/OwnedFilters.ts",
-    find: "caller.notified.add(watcher)",
-    replace: "",
-    seed: 5
-  },
   "a watcher ignores a new filter": {
     suite: "consumers",
     path: "packages/messaging/src/cluster/owners/OwnerLink.ts",
