@@ -182,7 +182,10 @@ export class Kubelet {
         pod.spec.volumes.find((volume: Json) => volume.name === name)
       )
       if (mountPath.endsWith("/serviceaccount")) env.SERVICE_ACCOUNT_DIR = folder
-      else if (mountPath !== "/tmp") words = words.map((word) => word.replace(`=${mountPath}/`, `=${folder}/`))
+      else if (mountPath !== "/tmp") {
+        words = words.map((word) => word.replace(`=${mountPath}/`, `=${folder}/`))
+        if (env.EFFECTMQ_PARTS?.startsWith(`${mountPath}/`)) env.EFFECTMQ_PARTS = env.EFFECTMQ_PARTS.replace(mountPath, folder)
+      }
     }
     this.containers.setName(`${pod.spec.hostname}.${pod.spec.subdomain}.${this.plane.namespace}.svc`, ip)
     running.starts++

@@ -2,11 +2,11 @@
  * The image that build-image.sh has built from services/operator/Dockerfile, run by buildah in a chroot.
  */
 import { spawnSync } from "node:child_process"
-import { existsSync } from "node:fs"
-import { homedir } from "node:os"
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { homedir, tmpdir } from "node:os"
 import { join } from "node:path"
 import { connectAsync } from "mqtt"
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest"
 import { freePort } from "../../support/BrokerProcess.js"
 import { needs } from "../../support/Tool.js"
 import { startPeer } from "../PeerProcess.js"
@@ -21,27 +21,55 @@ if (!isBuilt) console.warn("did not run: the image needs test/peers/kubernetes/b
 
 describe.runIf(isBuilt)("the image", () => {
   let container: string
-  const run = (...command: ReadonlyArray<string>) => ["run", "--isolation", "chroot", container, "--", ...command]
+  const runIn = (name: string, ...command: ReadonlyArray<string>) => ["run", "--isolation", "chroot", name, "--", ...command]
+  const run = (...command: ReadonlyArray<string>) => runIn(container, ...command)
   beforeAll(() => {
     container = buildah("from", "--pull-never", "effectmq").stdout.trim()
   })
   afterAll(() => void buildah("rm", container))
 
-  it("serves MQTT by its own command, not as root", async () => {
-    const { Cmd, Entrypoint } = JSON.parse(buildah("inspect", "--type", "image", "effectmq").stdout).OCIv1.config
-    expect(buildah(...run("id", "-u")).stdout.trim()).toBe("1000")
+  /** Starts the image's own command, and returns the port of MQTT. */
+  const startBroker = async (image: string, inContainer: string) => {
+    const { Cmd, Entrypoint } = JSON.parse(buildah("inspect", "--type", "image", image).stdout).OCIv1.config
     const port = await freePort()
     const off = ["mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.enabled=false`)
     const settings = [`mqtt.tcp.port=${port}`, "admin.http.port=0", ...off].flatMap((setting) => ["--set", setting])
     const broker = await startPeer("image", () => ({
       command: "buildah",
-      args: [...storage, ...run(...Entrypoint, ...Cmd, ...settings)],
+      args: [...storage, ...runIn(inContainer, ...Entrypoint, ...Cmd, ...settings)],
       isReady: (output) => output.includes("serving")
     }))
     onTestFinished(broker.stop)
+    return port
+  }
+
+  it("serves MQTT by its own command, not as root", async () => {
+    expect(buildah(...run("id", "-u")).stdout.trim()).toBe("1000")
+    const port = await startBroker("effectmq", container)
     const client = await connectAsync(`mqtt://127.0.0.1:${port}`)
     await client.publishAsync("kept", "hello", { qos: 1, retain: true })
     expect(await new Promise((resolve) => client.subscribe("kept").on("message", (_, got) => resolve(String(got))))).toBe("hello")
+    await client.endAsync()
+  })
+
+  it("is the base of the manual's image with parts of one's own", { timeout: 600_000 }, async () => {
+    const docs = join(import.meta.dirname, "../../../docs")
+    const [, text = ""] = /```dockerfile\n([^`]+)```/.exec(readFileSync(join(docs, "how-to/own-parts.md"), "utf8")) ?? []
+    const folder = mkdtempSync(join(tmpdir(), "effectmq-image-"))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    writeFileSync(join(folder, "Dockerfile"), text.replace(/^FROM effectmq:\S+/, "FROM effectmq"))
+    const files = ["-f", join(folder, "Dockerfile"), join(docs, "examples/device-registry")]
+    const built = buildah("build", "--isolation", "chroot", "--pull-never", "-t", "effectmq-parts", ...files)
+    expect(built.status, built.stderr).toBe(0)
+    const own = buildah("from", "--pull-never", "effectmq-parts").stdout.trim()
+    onTestFinished(() => void [buildah("rm", own), buildah("rmi", "effectmq-parts")])
+    const url = `mqtt://127.0.0.1:${await startBroker("effectmq-parts", own)}`
+    const added = buildah(...runIn(own, "node", "/opt/effectmq/parts/manage.ts", "add", "lamp"))
+    expect(added.status, added.stderr).toBe(0)
+    const connect = (password: string) => connectAsync(url, { username: "lamp", password, protocolVersion: 5, reconnectPeriod: 0 })
+    const client = await vi.waitFor(() => connect(added.stdout.trim()), { timeout: 30_000 })
+    await expect(connect("wrong")).rejects.toThrow("refused")
+    await expect(client.publishAsync("readings/lamp", "warm", { qos: 1 })).rejects.toThrow("invalid")
     await client.endAsync()
   })
 
