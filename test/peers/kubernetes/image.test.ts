@@ -66,7 +66,8 @@ describe.runIf(isBuilt)("the image", () => {
     const url = `mqtt://127.0.0.1:${await startBroker("effectmq-parts", own)}`
     const added = buildah(...runIn(own, "node", "/opt/effectmq/parts/manage.ts", "add", "lamp"))
     expect(added.status, added.stderr).toBe(0)
-    const connect = (password: string) => connectAsync(url, { username: "lamp", password, protocolVersion: 5, reconnectPeriod: 0 })
+    const connect = (password: string) =>
+      connectAsync(url, { username: "lamp", password, protocolVersion: 5, reconnectPeriod: 0 })
     const client = await vi.waitFor(() => connect(added.stdout.trim()), { timeout: 30_000 })
     await expect(connect("wrong")).rejects.toThrow("refused")
     await expect(client.publishAsync("readings/lamp", "warm", { qos: 1 })).rejects.toThrow("invalid")
