@@ -36,9 +36,10 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
 
   it("every dynamic key is shown here", () => {
     const dynamic = keyNames.filter((name) => atStartReason(name) === undefined)
-    // These keys act only in a cluster: see amqp/spread.test.ts, test/sim/Balance.test.ts and the MQTT package's advertisedAddresses.test.ts.
+    // These keys act only in a cluster: see amqp/spread.test.ts, test/sim/Balance.test.ts, the server's PartsCheck.test.ts and the MQTT package's advertisedAddresses.test.ts.
     const ofClusters = [
       "amqp.queues.locator",
+      "cluster.allowMissingParts",
       "cluster.balance.auto",
       "cluster.balance.connectionsPerSecond",
       "cluster.balance.intervalSeconds",

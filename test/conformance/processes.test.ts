@@ -231,11 +231,4 @@ describe("several processes", () => {
     await broker.kill9()
     expect(pids.filter(isRunning)).toEqual([])
   })
-
-  it("are not fewer than there were: the others' data would not be served", async () => {
-    await broker.stop()
-    const fewer = await broker.command("start", "--data-dir", dataDir, "--processes", "2")
-    expect(fewer.code).not.toBe(0)
-    expect(fewer.stderr).toContain("start with --processes 3")
-  })
 })

@@ -222,6 +222,7 @@ export const longest = [
   "test/conformance/kafka/copy.test.ts",
   "test/conformance/kafka/followers.test.ts",
   "test/conformance/kafka/transactionEngines.test.ts",
+  "test/conformance/fewerProcesses.test.ts",
   "test/conformance/processes.test.ts",
   "test/conformance/restartCheck.test.ts",
   "test/conformance/storeOutage.test.ts",

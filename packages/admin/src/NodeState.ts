@@ -32,6 +32,8 @@ export interface NodeStateService {
   faultOfProcesses?: Effect.Effect<string | undefined> | undefined
   /** One pass of the scrub over the Raft store, as `RaftStore.scrub`. Absent on a node without one. */
   metadataScrub?: Stream.Stream<number, { readonly reason: string; readonly message: string }> | undefined
+  /** The number of backups that are reading the files of this process. */
+  backupCount?: number
   /** Stops the node in order and starts it again in the same process. Absent if nothing would start it again. */
   restart?: ((reason: string) => void) | undefined
   /** Each reads certificates again from their files. */

@@ -68,6 +68,8 @@ export interface MovingGroupsOptions {
   readonly rack?: string | undefined
   /** The node whose disk this process shares. */
   readonly processOf?: number | undefined
+  /** With `processOf`: this process gives its groups to the other processes of its node. */
+  readonly isRetiring?: boolean | undefined
   /**
    * The number of replicas of each shard group, if this node starts a new cluster. Default 3. With more than one, the node waits for a
    * second node.
@@ -255,7 +257,7 @@ const make = (options: MovingGroupsOptions) =>
       groups: isBroker() ? groups : 0,
       replicas,
       ...(rack === undefined ? {} : { rack }),
-      ...(processOf === undefined ? {} : { processOf })
+      ...(processOf === undefined ? {} : { processOf, isDraining: options.isRetiring === true })
     })
 
     const takePart = Effect.gen(function* () {

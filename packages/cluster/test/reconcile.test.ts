@@ -28,6 +28,31 @@ it("keeps one replica on the processes of a node", () => {
   expect(groupOf(clusterOf(3, {}, {}, { processOf: 1, groups: 1 }), 3)?.replicas).toEqual([3, 2])
 })
 
+const retire = (image: Image, isDraining: boolean, ...nodeIds: ReadonlyArray<number>) =>
+  after(
+    image,
+    ...[...image.locationsByNode.values()].flatMap((one) =>
+      nodeIds.includes(one.nodeId) ? [{ _tag: "NodeLocated", ...one, isDraining } as const] : []
+    )
+  )
+const process = { processOf: 1, groups: 1 }
+const ownersOf = (image: Image) => groupsOf(image).map(({ owner }) => owner)
+
+it("spreads the groups of retiring processes over the remaining ones, and gives them back", () => {
+  const four = clusterOf(1, {}, process, process, process)
+  expect(ownersOf(four)).toEqual([1, 2, 3, 4])
+  const two = settled(retire(four, true, 3, 4))
+  expect(ownersOf(two)).toEqual([1, 2, 1, 2])
+  expect(reconcile(two)).toEqual([])
+  expect(ownersOf(settled(retire(two, false, 3, 4)))).toEqual(ownersOf(four))
+})
+
+it("keeps the replica of a retiring process on its machine, although another machine is free", () => {
+  const before = clusterOf(3, {}, {}, {}, {}, process)
+  const others = groupOf(before, 5)?.replicas.filter((nodeId) => nodeId !== 5) ?? []
+  expect(groupOf(settled(retire(before, true, 5)), 5)?.replicas).toEqual([1, ...others])
+})
+
 it("replaces a fenced owner in a new epoch, unless no majority is left", () => {
   const image = fenced(clusterOf(3, {}, {}, {}), 1)
   expect(reconcile(image)).toMatchObject([

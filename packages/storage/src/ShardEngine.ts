@@ -65,6 +65,8 @@ export interface ShardEngineService {
   readonly hasTier?: boolean
   /** For an engine with a tier, returns the reason why the tier rejects writes, or undefined while it accepts them. */
   tierFault?(): string | undefined
+  /** For an engine with a tier, whether it still has to delete objects there. */
+  hasTierLeftovers?(): boolean
   /** The marks of this data directory's objects in the tier. */
   readonly tierWriters?: TierWriters | undefined
   /** Present if the replicas of a shard group can share one copy in the tier. */

@@ -15,6 +15,7 @@ const members = Object.keys({
   fenced: true,
   finishStartChecks: true,
   hasTier: true,
+  hasTierLeftovers: true,
   isShared: true,
   keys: true,
   list: true,

@@ -36,6 +36,8 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
     "Correct the clock, for example with NTP. If a single node's clock is right, wait or set node.clockGraceMinutes to 0 for a moment.",
   "links-cut": "Fix the network or firewall between these nodes. Clients are served meanwhile, with one more hop.",
   "encryption-missing": "Restart this node with the cluster's master key, in encryption.keyFile or encryption.vault.url.",
+  "parts-missing": "Restart this node with the same --parts as the others, or finish removing the parts from them.",
+  "parts-unchecked": "Turn cluster.allowMissingParts off once all nodes have the same parts.",
   "nodes-failing": "Check the disk, processor and network of these nodes. They get their shard groups back once they work again.",
   "nodes-silent": "Start these nodes or fix the network. Remove a node that is gone for good with effectmq cluster remove."
 }

@@ -52,6 +52,10 @@ export const clusterKeys = {
     max: 100_000,
     doc: "Maximum number of MQTT clients that one node disconnects per second while connections are balanced. With 0, balancing moves only shard groups."
   }),
+  "cluster.allowMissingParts": flag({
+    fallback: false,
+    doc: "Whether a broker may start with the built-in logins, rights, bans or tenancy while another node replaces them with `--parts`. Turn it on only while you remove such a part from a cluster."
+  }),
   "cluster.secret": longSecret({
     lengthMin: 16,
     how: "openssl rand -hex 16",

@@ -7,6 +7,11 @@ import { definitionKind } from "./Definition.js"
 /** A node that encrypts its data. `wrapped` is its current key: a node that can unwrap it has the same master key. */
 export const encryptedNodes = definitionKind("encrypted-nodes", Schema.Struct({ wrapped: Schema.String }), { countMax: 100_000 })
 
+/** A broker with a user's own logins or rights. `parts` names the services that it replaces, such as `Authenticator`. */
+export const replacedParts = definitionKind("replaced-parts", Schema.Struct({ parts: Schema.Array(Schema.String) }), {
+  countMax: 100_000
+})
+
 /** A node that `effectmq cluster recover` has given up. `disk` is its own id or, for a further process, that of the first one. */
 export const lostNodes = definitionKind("lost-nodes", Schema.Struct({ disk: Schema.Int }), { countMax: 100_000 })
 

@@ -7,6 +7,7 @@ import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/deletion/NameReuse"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./cluster/Groups.js"
+import * as PartsCheck from "./cluster/PartsCheck.js"
 import * as MemoryBudget from "./memory/memoryBudget.js"
 import * as YoungCollections from "./memory/youngCollections.js"
 import * as TenantMemory from "./memory/tenantMemory.js"
@@ -186,7 +187,7 @@ const roles = (
   // Logins and rights. The stages above see only the replacements.
   const access = afterTurn(
     Layer.provideMerge(
-      Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains),
+      Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains, PartsCheck.layer(live)),
       checkedReplacements(replaced, flappingDetector(live))
     )
   ).pipe(Layer.provideMerge(afterTurn(Security.layer(live))))
@@ -225,7 +226,7 @@ const roles = (
     AuditParts.topic(settings),
     Security.reported
   )
-  return afterTurn(Groups.started).pipe(
+  return afterTurn(PartsCheck.watchingStart(live, Groups.started)).pipe(
     Layer.provideMerge(upkeep),
     Layer.provideMerge(serving),
     Layer.provideMerge(shards),

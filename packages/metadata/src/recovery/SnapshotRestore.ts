@@ -15,7 +15,7 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { forgetEncryption } from "../core/cluster/admission.js"
+import { forgetEncryption, forgetParts } from "../core/cluster/admission.js"
 import { apply } from "../core/image/apply.js"
 import { keepLevel } from "../core/cluster/compatibility.js"
 import { chainAfter } from "../core/log/EntryChain.js"
@@ -139,9 +139,11 @@ export const restore = (
     const returns = (id: number) => returnsWithData(id, image.nodesById.get(String(id)))
     const groupsById = keptGroups(image, (id) => returns(id) || members.some(({ nodeId }) => nodeId === id), backupNodeIds)
     const nodesById = keptNodes(image, returns)
-    const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) =>
-      returns(nodeId) ? [] : forgetEncryption(image, nodeId)
-    )
+    const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) => [
+      ...(returns(nodeId) ? [] : forgetEncryption(image, nodeId)),
+      // The restored nodes may be given other parts, and record those when they start.
+      ...forgetParts(image, nodeId)
+    ])
     const applyAll = (start: Image, events: ReadonlyArray<MetadataEvent>) =>
       events.reduce((after, event) => apply(after, event, image.version), start)
     const restored = applyAll(image, [

@@ -128,6 +128,12 @@ const printed = (node: LocalNode, child: ChildProcess) => {
 /** How long the nodes may take to stop. It is 15 s more than the default of `cluster.stopTimeoutSeconds`. */
 const stopTimeoutMs = 60_000
 
+/** It is no key of the configuration, so it lacks their prefix. */
+const localVariable = "LOCAL_NODE_OF_EFFECTMQ"
+
+/** Whether `cluster local` has started this process. */
+export const isLocalNode = (): boolean => process.env[localVariable] !== undefined
+
 const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: LocalNodes) =>
   Effect.acquireRelease(
     Effect.sync(() => {
@@ -137,7 +143,7 @@ const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: Loca
       const child = spawnWithLifeline([...flags, entry, ...argumentsOf(node, nodes, forAll)], {
         stdio: ["ignore", "pipe", "pipe"],
         detached: true,
-        env: { ...process.env, ...startVariables(process.env), EFFECTMQ_CLUSTER_SECRET: secret }
+        env: { ...process.env, ...startVariables(process.env), EFFECTMQ_CLUSTER_SECRET: secret, [localVariable]: "1" }
       })
       printed(node, child)
       return child

@@ -6,12 +6,16 @@
  * new connection to one of them, in turn. Letting them accept from one socket would be cheaper, but gives a few of them most of the clients.
  *
  * One that is killed is started again, and its clients come back to the others meanwhile. One that ends by itself as it starts ends all.
+ * One that has retired is not started again.
  */
 import cluster, { type Worker } from "node:cluster"
 import { randomBytes } from "node:crypto"
+import { existsSync } from "node:fs"
 import { createServer } from "node:net"
+import { join } from "node:path"
 import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/processes/ProcessPart"
+import type { ProcessPlan } from "@effectmq/server/retirement/planProcesses"
 import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "../CliFailure.js"
@@ -48,13 +52,18 @@ const stopMarginMs = 10_000
 const stopMsMin = 30_000
 
 /** Runs them until it is interrupted, or one of them cannot start. */
-export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effect<never, CliFailure> =>
+export const runProcesses = (
+  { count, lastingCount }: ProcessPlan,
+  dataDir: string,
+  stopTimeoutMs: number
+): Effect.Effect<never, CliFailure> =>
   Effect.gen(function* () {
+    const { processFolder } = yield* Effect.promise(() => import("@effectmq/server/processes/ProcessPart"))
     const secret = randomBytes(32).toString("hex")
     const reservedPorts = new Set<number>()
     while (reservedPorts.size < count - 1) reservedPorts.add(yield* Effect.promise(freePort))
     const parts = [0, ...reservedPorts].map(
-      (rpcPort, at): ProcessPart => ({ index: at + 1, rpcPort, reservedPorts: [...reservedPorts], secret })
+      (rpcPort, at): ProcessPart => ({ index: at + 1, lastingCount, rpcPort, reservedPorts: [...reservedPorts], secret })
     )
     const workers = new Map<number, Worker>()
     const restored = new Set<number>()
@@ -71,7 +80,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
     yield* Effect.acquireRelease(
       Effect.sync(() => {
         cluster.schedulingPolicy = cluster.SCHED_RR
-        cluster.setupPrimary({ execArgv: sharedExecArgv(process.execArgv, process.env.NODE_OPTIONS ?? "", count) })
+        cluster.setupPrimary({ execArgv: sharedExecArgv(process.execArgv, process.env.NODE_OPTIONS ?? "", lastingCount) })
         if (!isWindows) process.on("SIGHUP", passOn)
       }),
       () =>
@@ -94,7 +103,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
         if (isStopping) return
         const beganMs = performance.now()
         const worker = cluster.fork({
-          ...startVariables(process.env, machineBytes() / count),
+          ...startVariables(process.env, machineBytes() / lastingCount),
           [variable]: JSON.stringify(part)
         })
         workers.set(part.index, worker)
@@ -107,7 +116,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
         worker.on("message", (message) => {
           if (message !== restoredMessage) return
           restored.add(part.index)
-          if (restored.size < count) return
+          if (restored.size < workers.size) return
           hasServed = true
           tellAll(restoredMessage)
         })
@@ -116,6 +125,11 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
           const how = signal === null || signal === "" ? `ended (exit code ${code})` : `was killed (${signal})`
           const isAwaited = restored.size > 0 && !hasServed
           restored.delete(part.index)
+          if (code === 0 && part.index > lastingCount && !existsSync(join(dataDir, processFolder(part.index)))) {
+            workers.delete(part.index)
+            if (restored.size === workers.size) tellAll(restoredMessage)
+            return
+          }
           if ((isAwaited || performance.now() - beganMs < startMsMax) && code !== null && code !== 0) {
             return resume(Effect.fail(failed(`process ${part.index} of ${count} ${how}; the others are stopped`)))
           }

@@ -27,7 +27,7 @@ const supervisorBytes = 48 * mebibyte
 export const budgetBytesOf = (nodeBytes: number, processes: number): number =>
   processes === 1 ? nodeBytes : Math.max(nodeBytes - supervisorBytes, nodeBytes / 2) / processes
 
-/** A container can be resized while it runs. */
+/** A container can be resized while it runs, and other processes can retire. */
 const limitCheckMs = 2000
 
 const linesByStage: Record<MemoryStage, string> = {
@@ -57,7 +57,8 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
       const heap = yield* HeapWatch
       const given = yield* MemoryBudget
       const budget = given === noBudget ? new Budget() : given
-      const { count = 1 } = yield* OtherProcesses
+      const { count: countProcesses } = yield* OtherProcesses
+      let count = countProcesses?.() ?? 1
       const run = Effect.runForkWith(yield* Effect.context<never>())
       const shed = meters.counter("effectmq_memory_shed_clients_total", "Clients that were disconnected to free memory")
       meters.gauge("effectmq_memory_budget_bytes", "Memory budget of the process", () => budget.measured.limitBytes)
@@ -121,14 +122,15 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
         watch = newWatch()
       }
       const followLimit = (): void => {
-        const bytes = machineBytes()
-        if (bytes === nodeBytes) return
+        const [bytes, processes] = [givenBytes || machineBytes(), countProcesses?.() ?? 1]
+        if (bytes === nodeBytes && processes === count) return
         nodeBytes = bytes
+        count = processes
         watchAgain()
         run(Effect.annotateLogs(Effect.logInfo("the memory limit has changed"), figures()))
       }
       if (socketCounter !== undefined && budget.clients.sockets === undefined) yield* Effect.logWarning(noKoffiLine)
-      const timer = givenBytes ? undefined : setInterval(followLimit, limitCheckMs).unref()
+      const timer = givenBytes && count === 1 ? undefined : setInterval(followLimit, limitCheckMs).unref()
       const stopFollowing = live.map((now) => now["alarms.memoryPercent"]).onChange(watchAgain)
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {

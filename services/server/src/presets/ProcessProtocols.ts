@@ -16,6 +16,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { allProtocols } from "../protocols/AllProtocols.js"
 import * as OtherProcesses from "../processes/OtherProcesses.js"
+import { isRetiring, type ProcessPart } from "../processes/ProcessPart.js"
 import type { ServerProtocol } from "../Server.js"
 
 const portMax = 65_535
@@ -82,14 +83,26 @@ const kafkaOf = (index: number, kafka: ServerProtocol): ServerProtocol => ({
     })
 })
 
-/** `index` begins with 1. `chosen` has the protocols of a user's own composition. */
-export const protocolsOfProcess = (index: number, chosen?: ReadonlyArray<ServerProtocol>): ReadonlyArray<ServerProtocol> => {
+/** A retiring process serves its shard groups and accepts no connections, so that its end disconnects no client. */
+const withoutListeners = (protocol: ServerProtocol): ServerProtocol => ({
+  ...protocol,
+  listeners: () => Result.succeed([]),
+  start: (live, listeners) =>
+    Effect.tap(protocol.start(live, listeners), () =>
+      // The MQTT listeners of the other processes wait for this one.
+      protocol.name === Mqtt.registration.name
+        ? Effect.flatMap(OtherProcesses.OtherProcesses, ({ restored }) => Effect.interruptible(restored))
+        : Effect.void
+    )
+})
+
+/** `chosen` has the protocols of a user's own composition. */
+export const protocolsOfProcess = (part: ProcessPart, chosen?: ReadonlyArray<ServerProtocol>): ReadonlyArray<ServerProtocol> => {
   const protocols: ReadonlyArray<ServerProtocol> =
     chosen?.map((one) => (one.name === Mqtt.registration.name ? Protocol.provide(one, OtherProcesses.layerNetwork) : one)) ??
     allProtocols
-  return protocols.map((protocol) =>
-    protocol.name === Kafka.registration.name
-      ? kafkaOf(index, protocol)
-      : Protocol.provide(protocol, OtherProcesses.layerSharedPorts)
-  )
+  return protocols.map((protocol) => {
+    if (protocol.name === Kafka.registration.name) return kafkaOf(part.index, protocol)
+    return isRetiring(part) ? withoutListeners(protocol) : Protocol.provide(protocol, OtherProcesses.layerSharedPorts)
+  })
 }

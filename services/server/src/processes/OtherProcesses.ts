@@ -5,13 +5,26 @@
  */
 import * as Network from "@effectmq/network/Network"
 import * as Context from "effect/Context"
+import type * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeState } from "@effectmq/admin/NodeState"
 
+/** The steps of a surplus process, which its server completes. */
+export interface Retirement {
+  /** The number of the process, from 2 on. */
+  readonly index: number
+  /** The process stores nothing any more, so its server may be stopped. */
+  readonly isEmpty: Deferred.Deferred<void>
+  /** The stopping server has left the cluster, so its folder may be deleted. */
+  readonly hasLeft: Deferred.Deferred<void>
+}
+
 export interface OtherProcessesService {
-  /** The number of processes that share the memory of the node, including this one. Default 1. */
-  readonly count?: number
+  /** The number of processes that share the memory of the node now, including this one. Default 1. */
+  readonly count?: () => number
+  /** Present if this process retires. */
+  readonly retirement?: Retirement | undefined
   /** Says that this process has started, and waits until all have. */
   readonly restored: Effect.Effect<void>
   /** Whether no other program listens at the address. Absent if Node cannot share a port with `SO_REUSEPORT`. */

@@ -11,7 +11,7 @@
  * | admin API and its views, metrics | serves | are asked by it |
  * | data | `data.dir` | `data.dir/process-K` |
  */
-import { join, resolve } from "node:path"
+import { join } from "node:path"
 import { processesIn, processFolder, processStep } from "@effectmq/admin/ProcessLayout"
 import { hasSomeRoles, memberOfText } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
@@ -20,9 +20,14 @@ export { processesIn, processFolder, processStep }
 
 export const processesMax = 64
 
+/** The name that the folder of a retired process has while it is deleted. */
+export const retiredFolder = "process-retired"
+
 export interface ProcessPart {
   /** From 1 on. */
   readonly index: number
+  /** The number of processes that stay. One with a higher `index` retires. */
+  readonly lastingCount: number
   /** Where the process hears the others; the first one's is `cluster.rpc.port`. */
   readonly rpcPort: number
   /** The `rpcPort` of every process. They are free until those processes listen, so this one must not take them. */
@@ -31,17 +36,10 @@ export interface ProcessPart {
   readonly secret?: string
 }
 
-/** Why these settings cannot be run by so many processes; undefined: they can. `inDataDir`: names of what is there. */
-export const misfit = (settings: Settings, processes: number, inDataDir: ReadonlyArray<string>): string | undefined => {
-  const dataDir = resolve(settings["data.dir"])
-  const most = processesIn(inDataDir)
-  if (most > processes) {
-    return (
-      `${join(dataDir, processFolder(most))} holds sessions and queues of a start with ${most} processes, which ${processes} would not ` +
-      `serve: start with --processes ${most}, or remove the folder with all that is in it`
-    )
-  }
-  if (processes === 1) return undefined
+export const isRetiring = ({ index, lastingCount }: ProcessPart): boolean => index > lastingCount
+
+/** Why a node with these settings cannot run several processes; undefined if it can. */
+export const misfit = (settings: Settings): string | undefined => {
   if (settings["node.id"] >= processStep) return `node.id must be below ${processStep} where --processes is more than 1`
   if (settings["cluster.join"] || settings["cluster.observer"])
     return "a node that joins or observes a cluster runs in one process"
@@ -60,7 +58,7 @@ const memoryBytesPerProcess = 512 * 1024 * 1024
 /** For `--processes auto`: one process for each core that the memory allows, and never fewer than have data. */
 export const automaticProcesses = (settings: Settings, machine: MachineSize, inDataDir: ReadonlyArray<string>): number => {
   const wanted = Math.min(machine.cores, Math.floor(machine.memoryBytes / memoryBytesPerProcess), processesMax)
-  const mayRunSeveral = misfit(settings, 2, []) === undefined
+  const mayRunSeveral = misfit(settings) === undefined
   return Math.max(mayRunSeveral ? wanted : 1, processesIn(inDataDir))
 }
 

@@ -10,7 +10,8 @@ import {
   nextEpoch,
   preferredOwnerOf,
   storageNodesOf,
-  usualCopiesOf
+  usualCopiesOf,
+  withProcesses
 } from "@effectmq/metadata/core/placement/Groups"
 import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import type { Image } from "@effectmq/metadata/core/image/Image"
@@ -100,8 +101,14 @@ export class Layout {
     return this.locationOf(nodeId)?.processOf ?? nodeId
   }
 
+  /** A further process drains with its node, or by itself when it retires. */
   isDraining(nodeId: number): boolean {
-    return this.locationOf(this.diskOf(nodeId))?.isDraining === true
+    return this.locationOf(nodeId)?.isDraining === true || this.locationOf(this.diskOf(nodeId))?.isDraining === true
+  }
+
+  /** The processes of the same node that may be given groups now, including this one. */
+  workingProcessesOf(nodeId: number): ReadonlyArray<number> {
+    return withProcesses(this.image, this.diskOf(nodeId)).filter((one) => canServe(this.image, one) && !this.isDraining(one))
   }
 
   isStoreless(nodeId: number): boolean {

@@ -14,7 +14,7 @@ import {
 import { isOnProbation } from "@effectmq/metadata/core/cluster/probation"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import { cheapest, Layout, withPreferred } from "./Layout.js"
+import { cheapest, isSameSet, Layout, withPreferred } from "./Layout.js"
 
 const leastPreferred = (layout: Layout): number | undefined =>
   cheapest(layout.available, (nodeId) => [isOnProbation(layout.image, nodeId), layout.preferredOn(nodeId).length])
@@ -55,6 +55,20 @@ const failOver = (layout: Layout, group: ShardGroup): void => {
     layout.groups.filter((other) => other.primary === nodeId).length
   ]) as number
   layout.put({ ...group, ...layout.passedTo(group, primary), inSync: group.inSync.filter((nodeId) => alive.includes(nodeId)) })
+}
+
+/** The replica of a retiring process stays on its disk. It goes to the remaining process that has the fewest groups. */
+const replaceRetiring = (layout: Layout, group: ShardGroup): void => {
+  const retiring = group.target.filter((nodeId) => layout.diskOf(nodeId) !== nodeId && layout.isDraining(nodeId))
+  if (retiring.length === 0) return
+  const successorOf = (nodeId: number) =>
+    cheapest(layout.workingProcessesOf(nodeId), (other) => [
+      !group.replicas.includes(other),
+      layout.lacksKafka(other),
+      layout.servedBy(other).length
+    ])
+  const target = group.target.map((nodeId) => (retiring.includes(nodeId) ? (successorOf(nodeId) ?? nodeId) : nodeId))
+  if (!isSameSet(target, group.target)) layout.put({ ...group, target })
 }
 
 const retarget = (layout: Layout, group: ShardGroup, givenUp: ReadonlySet<number>): void => {
@@ -119,15 +133,31 @@ const employ = (layout: Layout, nodeId: number): void => {
   if (group !== undefined) layout.put(layout.servedAt(group, nodeId))
 }
 
+/** A further process without a group takes one from a process of the same node that has several. */
+const employProcess = (layout: Layout, nodeId: number): void => {
+  const generalGroupsOf = (owner: number) => layout.servedBy(owner).filter(({ isDedicated }) => !isDedicated)
+  if (generalGroupsOf(nodeId).length > 0) return
+  const processes = layout.workingProcessesOf(nodeId)
+  if (!processes.includes(nodeId) || layout.lacksKafka(nodeId) || isOnProbation(layout.image, nodeId)) return
+  const offered = processes.map(generalGroupsOf).flatMap((groups) => (groups.length > 1 ? groups : []))
+  const group = cheapest(
+    offered.filter((one) => one.target[0] === preferredOwnerOf(one) && !one.isNew && !isOffline(layout.image, one)),
+    (one) => [one.groupId !== nodeId, -generalGroupsOf(preferredOwnerOf(one)).length, -one.groupId]
+  )
+  if (group !== undefined) layout.put({ ...group, broker: 0, target: group.target.with(0, nodeId) })
+}
+
 /** `givenUp`: nodes that have been fenced for so long that their replicas are rebuilt elsewhere. */
 export const reconcile = (image: Image, givenUp: ReadonlySet<number> = new Set()): ReadonlyArray<ShardGroup> => {
   const layout = new Layout(image)
   const online = () => layout.groups.filter((group) => !isOffline(image, group))
   addGroups(layout)
   for (const group of layout.groups) if (group.isNew && isOffline(image, group)) restart(layout, group)
+  for (const group of online()) replaceRetiring(layout, group)
   for (const group of online()) retarget(layout, group, givenUp)
   for (const group of online()) chooseBroker(layout, group, givenUp)
   for (const nodeId of layout.brokers) employ(layout, nodeId)
+  for (const { nodeId, processOf } of image.locationsByNode.values()) if (processOf !== undefined) employProcess(layout, nodeId)
   for (const group of online()) failOver(layout, group)
   return layout.changes
 }

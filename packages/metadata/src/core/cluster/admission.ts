@@ -9,6 +9,7 @@ import {
   encryptedNodes,
   type KeyDemand,
   lostNodes,
+  replacedParts,
   replacedStores,
   stoppedNodes
 } from "@effectmq/schemas/metadata/NodeAdmission"
@@ -45,6 +46,9 @@ const deleted = (kind: string, nodeId: number): MetadataEvent => ({
 /** The events that go with the removal of a node. */
 export const forgetEncryption = (image: Image, nodeId: number): ReadonlyArray<MetadataEvent> =>
   recordsOf(image, encryptedNodes).has(nodeId) ? [deleted(encryptedNodes.kind, nodeId)] : []
+
+export const forgetParts = (image: Image, nodeId: number): ReadonlyArray<MetadataEvent> =>
+  recordsOf(image, replacedParts).has(nodeId) ? [deleted(replacedParts.kind, nodeId)] : []
 
 /** The events by which a new member takes over the id of a lost one, and those of its processes. */
 export const forgetLoss = (image: Image, nodeId: number): ReadonlyArray<MetadataEvent> =>

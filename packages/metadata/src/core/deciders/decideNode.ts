@@ -2,7 +2,15 @@
  * Commands on the nodes of the cluster.
  */
 import { lostNodes } from "@effectmq/schemas/metadata/NodeAdmission"
-import { forgetDamage, forgetEncryption, forgetLoss, forgetStop, recordReplacedStore, recordsOf } from "../cluster/admission.js"
+import {
+  forgetDamage,
+  forgetEncryption,
+  forgetLoss,
+  forgetParts,
+  forgetStop,
+  recordReplacedStore,
+  recordsOf
+} from "../cluster/admission.js"
 import { groupsReducedWithout } from "./decideGroups.js"
 import { recordReduction } from "../cluster/histories.js"
 import { groupsOf } from "../placement/Groups.js"
@@ -102,6 +110,7 @@ export const unregisterNode: DecideOne<"UnregisterNode"> = (image, { nodeId }) =
         { _tag: "NodeUnregistered", nodeId },
         ...forgetEncryption(image, nodeId),
         ...forgetDamage(image, nodeId),
+        ...forgetParts(image, nodeId),
         ...forgetStop(image, nodeId),
         ...groupsReducedWithout(image, nodeId).flatMap((group) => [
           { _tag: "GroupPut", ...group } as const,

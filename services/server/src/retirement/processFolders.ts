@@ -1,0 +1,61 @@
+/**
+ * The folders of a node's processes are the only record of how many it has.
+ *
+ * Invariant: the folder of a retired process is renamed before it is deleted, so a start never finds half of it.
+ */
+import { readdirSync } from "node:fs"
+import { rm } from "node:fs/promises"
+import { join } from "node:path"
+import * as Log from "@effectmq/metrics/Log"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { renameDurably } from "../backup/DurableNames.js"
+import { StartError } from "../lifecycle/StartError.js"
+import type { Retirement } from "../processes/OtherProcesses.js"
+import { type ProcessPart, processesIn, processFolder, retiredFolder } from "../processes/ProcessPart.js"
+
+/** Returns a function that counts the processes. It reads the directory only until the surplus ones have retired. */
+export const processCounter = (dataDir: string, { lastingCount, reservedPorts = [] }: ProcessPart): (() => number) => {
+  let count = 1 + reservedPorts.length
+  return () => {
+    try {
+      if (count > lastingCount) count = Math.max(lastingCount, processesIn(readdirSync(dataDir)))
+    } catch {
+      // The process may be out of file descriptors. The next call reads the directory again.
+    }
+    return count
+  }
+}
+
+/** A folder that cannot be deleted holds no data, so it stops nothing. The next start tries again. */
+export const deleteRetiredFolder = (dataDir: string): Effect.Effect<void> => {
+  const folder = join(dataDir, retiredFolder)
+  return Effect.tryPromise(() => rm(folder, { recursive: true, force: true })).pipe(
+    Effect.catch(({ cause }) => Effect.logWarning(`${folder} is no longer needed, and cannot be deleted: ${cause}`))
+  )
+}
+
+/** Runs the server of a surplus process until it is empty. If the process could not leave the cluster, its folder stays. */
+export const runUntilRetired = <E>(
+  settings: Settings,
+  index: number,
+  serve: (retirement: Retirement) => Effect.Effect<never, E>
+): Effect.Effect<void, E | StartError> =>
+  Effect.gen(function* () {
+    const dataDir = settings["data.dir"]
+    const retirement = { index, isEmpty: yield* Deferred.make<void>(), hasLeft: yield* Deferred.make<void>() }
+    // The race ends only when the server has stopped.
+    yield* Effect.raceFirst(serve(retirement), Deferred.await(retirement.isEmpty))
+    if (!(yield* Deferred.isDone(retirement.hasLeft))) return
+    yield* Effect.gen(function* () {
+      const folder = join(dataDir, processFolder(index))
+      yield* deleteRetiredFolder(dataDir)
+      yield* Effect.mapError(
+        renameDurably(folder, join(dataDir, retiredFolder)),
+        (cause) => new StartError({ message: `${folder} holds no data any more, but cannot be removed: ${cause.message}`, cause })
+      )
+      yield* deleteRetiredFolder(dataDir)
+      yield* Effect.logInfo(`process ${index} has retired, and this node now has ${index - 1}`)
+    }).pipe(Effect.provide(Log.layer({ level: settings["log.level"], format: settings["log.format"] })))
+  })
