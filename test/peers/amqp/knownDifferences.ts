@@ -3,6 +3,7 @@
  *
  * Most differences have one of three reasons. A single node decides for a queue, so its limits and counts are exact. All queue types behave
  * alike where RabbitMQ's do not. Queues deliver after all changes of an event-loop turn, so a commit or a burst takes effect as a whole.
+ * A prefetch is a limit for consumers, so it never counts the messages of `basic.get`.
  */
 import type { Fields, Operation } from "./operations.js"
 

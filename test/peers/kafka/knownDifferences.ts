@@ -3,6 +3,11 @@
  *
  * The broker checks a request in another order than Kafka, stores only the normalised value of a config, and assigns a topic's id when it
  * creates the topic. It accepts small segment sizes and null configs because existing scripts send them.
+ *
+ * A batch that cannot be decompressed is the client's error. Older clients can use the newer special timestamps too. Pending offsets of a
+ * transaction are stored apart from the group's, so the later commit wins. Reads of groups use no snapshot of the log, so a new group is
+ * listed at once. A fenced static member that rejoins with its member id is the same process. Names that differ only in `.` and `_` collide
+ * only in Kafka's metrics. `min.insync.replicas` has a built-in default, because a majority of the replicas always acknowledges.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import type { Difference } from "./observed.js"
