@@ -14,7 +14,9 @@ import type { Image } from "../core/image/Image.js"
 import { groupsOf, isAlive } from "../core/placement/Groups.js"
 import * as Definitions from "../Definitions.js"
 
+/** Each return and loss of a shard group interrupts its clients, so a node must first show that it works. */
 const firstProbationMs = 15_000
+/** The doubling ends at eight minutes, so that a repaired node gets its shard groups back without an operator. */
 const probationMsMax = 32 * firstProbationMs
 /** A node that has worked for so long after its probation starts afresh. */
 const memoryMs = probationMsMax

@@ -14,7 +14,9 @@ import { GroupWeights, type Traffic } from "./GroupWeights.js"
 const [beginGap, endGap] = [0.5, 0.25]
 /** Connections are spread if a broker has less than this part of the average. */
 const connectionsShareMin = 0.5
+/** A move interrupts clients, so an imbalance must last for this many samples in a row. A short burst moves nothing. */
 export const samplesToBegin = 5
+/** A moved group stays for this many samples, so that its clients are not interrupted again and again. */
 export const samplesPinned = 30
 
 const gapOf = (loads: ReadonlyArray<number>): number => {

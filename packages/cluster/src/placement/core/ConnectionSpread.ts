@@ -17,6 +17,7 @@ export interface Redirection {
 
 /** Clients that one broker disconnects in a round until some have arrived. */
 export const firstBatch = 5
+/** If no client arrives in this many rounds, further disconnects would only disturb clients. */
 export const roundsWithoutArrivalsMax = 5
 /** A load balancer sends most clients to other brokers than the wanted one. This many are disconnected for each missing connection. */
 export const attemptsPerConnection = 3
