@@ -7,7 +7,7 @@ COPY . .
 RUN npm pack --pack-destination /tmp
 RUN npm install --prefix /opt/effectmq --omit=dev --no-save /tmp/effectmq-*.tgz \
   && npx esbuild services/operator/dist/main.js --bundle --platform=node --format=esm --outfile=/opt/effectmq/operator.mjs \
-    --banner:js='import { createRequire } from "node:module"; const require = createRequire(import.meta.url);'
+    --banner:js='const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);'
 
 FROM $BASE
 COPY --from=build /opt/effectmq /opt/effectmq
