@@ -49,10 +49,8 @@ it("holds a mirror to the rate and the stored bytes of its tenant, and counts wh
 
   await target.admin("PUT", "tenants/default", { storedBytesMax: 1000 })
   await target.shows("old", /see its quota storedBytesMax/)
-  await produce(1)
-  const { refusedPublishes } = await usage()
-  await until(async () => (await usage()).refusedPublishes > refusedPublishes + 2, "the mirror has tried again")
-  expect((await usage()).messagesIn).toBe(1000)
+  await produce(10)
+  expect(await usage()).toMatchObject({ messagesIn: 1000, refusedPublishes: 0 })
   await target.admin("PUT", "tenants/default", { storedBytesMax: null })
   await expectEqualLogs(source, target, "orders")
 })

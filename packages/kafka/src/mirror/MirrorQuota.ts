@@ -3,7 +3,7 @@
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
-import type { TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
+import { storageFull, type TenantAccount } from "@effectmq/security/accounts/core/TenantAccount"
 
 export class MirrorQuota {
   /** The mean size of the records that were copied last. Until there are any, they are taken to be small. */
@@ -23,9 +23,9 @@ export class MirrorQuota {
     return Math.min(...[bytesPerSecond, messagesPerSecond * this.recordBytes].filter((bytes) => bytes > 0))
   }
 
-  /** Returns the reason if the tenant may store nothing more. */
+  /** Returns the reason if the tenant may store nothing more. The mirror only waits, so no refused publish is counted. */
   refusal(): string | undefined {
-    return this.account()?.storageRefusal(0)
+    return this.account()?.isStorageFull === true ? storageFull : undefined
   }
 
   copied(batches: ReadonlyArray<Uint8Array>): void {

@@ -116,11 +116,15 @@ export class TenantAccount {
     return messageTooLarge(messageBytesMax)
   }
 
+  get isStorageFull(): boolean {
+    const { storedBytesMax = Number.POSITIVE_INFINITY } = this.quota()
+    return this.storedBytes + this.unmeasuredBytes + this.elsewhere.storedBytes >= storedBytesMax
+  }
+
   /** Returns the reason if the tenant may store nothing more. Otherwise `addedBytes` count as stored until the next measurement. */
   storageRefusal(addedBytes: number): string | undefined {
-    const { storedBytesMax } = this.quota()
-    if (storedBytesMax === undefined) return undefined
-    if (this.storedBytes + this.unmeasuredBytes + this.elsewhere.storedBytes < storedBytesMax) {
+    if (this.quota().storedBytesMax === undefined) return undefined
+    if (!this.isStorageFull) {
       this.stored(addedBytes)
       return undefined
     }
