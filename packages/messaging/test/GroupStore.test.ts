@@ -11,6 +11,7 @@ import {
   readGroupKey,
   snapshotKey
 } from "@effectmq/messaging/shared/core/GroupRecords"
+import { unreadRanges } from "@effectmq/messaging/shared/core/StoredGroup"
 import type { GroupPlace } from "@effectmq/messaging/subscribers/GroupSnapshot"
 import { GroupStore } from "../src/shared/GroupStore.js"
 import { MessageLog } from "../src/log/MessageLog.js"
@@ -43,6 +44,18 @@ describe("group records", () => {
   it("are read back from these bytes", () => {
     expect(decodeSnapshot(golden("snapshot-2"))).toEqual({ generation: 42, ...snapshot })
     expect(decodeHandOuts(golden("hand-outs-2"))).toEqual({ generation: 42, places: snapshot.places })
+  })
+
+  it("end with these bytes where the backlog is stored", () => {
+    const withBacklog = { ...snapshot, backlog: [{ knownEnd: 300, ranges: [2, 3, 200, 210] }] }
+    const bytes = Buffer.concat([golden("snapshot-2"), Buffer.from("01d8040404028a0314", "hex")])
+    expect([encodeSnapshot(42, withBacklog), decodeSnapshot(bytes)]).toEqual([bytes, { generation: 42, ...withBacklog }])
+  })
+
+  it("do not hide a transferred message that was taken ahead of the feed", () => {
+    const places = [3, 500].map((offset) => [`0:${offset}`, { source: 0, offset, holder: undefined }] as const)
+    const stored = { positions: [100], placesByKey: new Map(places), backlog: [{ knownEnd: 1000, ranges: [100, 101, 900, 910] }] }
+    expect(unreadRanges(stored, 0)).toEqual([100, 101, 500, 501, 900, 910])
   })
 
   it("read back what was written", async () => {
@@ -85,7 +98,7 @@ class Groups {
   private readonly log: MessageLog
 
   constructor(readonly shard = new ManualShard()) {
-    this.store = Effect.runSync(GroupStore.open(shard, this.time))
+    this.store = Effect.runSync(GroupStore.open(shard, this.time, []))
     this.log = new MessageLog(
       [new ManualShard()],
       this.time,

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest"
 import type { Will } from "../src/codec/Packets.js"
 import {
   decodeBacklogEnds,
+  decodeShardEnds,
   decodeCheckpoint,
   decodeHeader,
   decodeProgress,
@@ -139,6 +140,8 @@ describe("session records", () => {
     expect(encodeCheckpoint([1, 2, 3], [], [1, 2, 3])).toEqual(checkpoint)
     expect([decodeReleased(checkpoint), decodeBacklogEnds(checkpoint)]).toEqual([[], [1, 2, 3]])
     expect(decodeBacklogEnds(golden("checkpoint-1"))).toEqual([])
+    const withShardEnds = Buffer.concat([checkpoint, Buffer.from("02080a", "hex")])
+    expect([encodeCheckpoint([1, 2, 3], [], [1, 2, 3], [4, 5]), decodeShardEnds(withShardEnds)]).toEqual([withShardEnds, [4, 5]])
   })
 
   it("of a later version are refused", () => {

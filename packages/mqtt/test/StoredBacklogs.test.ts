@@ -1,4 +1,7 @@
 /** After a crash, a session finds its backlog without a pass over the log, and no message is missing from it. */
+import { tailOffsetsMax } from "@effectmq/messaging/log/LogGrowth"
+import { GroupStore } from "@effectmq/messaging/shared/GroupStore"
+import { Budget } from "@effectmq/runtime/memory/MemoryBudget"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
@@ -98,6 +101,38 @@ const drain = async (world: MqttWorld, clientId = "device"): Promise<Array<strin
   return received
 }
 
+/** Subscribes an offline session to more filters. */
+const subscribe = (world: MqttWorld, clientId: string, ...filters: ReadonlyArray<string>): void => {
+  const client = world.connect(clientId, persistent)
+  for (const filter of filters) client.subscribe(filter, { qos: 1 })
+  client.cut()
+}
+
+const jobs = "$share/workers/jobs"
+
+const publishJobs = (world: MqttWorld, payloads: ReadonlyArray<string>, readingCount: number): void => {
+  for (const payload of payloads) {
+    publish(world, "jobs", [payload])
+    publishReadings(world, readingCount)
+  }
+}
+
+const drainJobs = async (world: MqttWorld): Promise<Array<string>> => {
+  const client = world.connect("worker", persistent)
+  const received: Array<string> = []
+  await until(world, () => {
+    received.push(...acknowledge(client))
+    return world.tenant.space.group("jobs", "workers")?.isDrained === true
+  })
+  client.cut()
+  return received
+}
+
+const saveGroups = (world: MqttWorld): void => {
+  world.tenant.space.saveGroups()
+  world.settle()
+}
+
 it.each([
   { readingCount: 1000, sessionsAtOnce: 10_000, sources: 1 },
   { readingCount: 10_000, sessionsAtOnce: 10_000, sources: 1 },
@@ -114,6 +149,104 @@ it.each([
   await counted(world)
   expect(recordsRead(world)).toBeLessThan(4 * recordsPerMessageMax + 300)
   expect(queuedCount(world, "back-end")).toBe(3 * readingCount + 100)
+})
+
+it.each([0, 10_000])("a return neither reads the tail nor waits for its count (%i sessions at once)", async (count) => {
+  thresholds.sessionsAtOnce = count
+  const clientIds = numbers(5)
+  const budget = new Budget()
+  const before = await start({ budget }, ["back-end", ...clientIds])
+  for (const clientId of clientIds) subscribe(before, clientId, `+/${clientId}/#`)
+  const listener = before.connect("0", persistent)
+  listener.subscribe("back-end", { qos: 0 })
+  listener.cut()
+  const command = (world: MqttWorld, payload: string, prefix = "") => {
+    for (const clientId of clientIds) publish(world, prefix + clientId, [payload])
+    publishReadings(world, 4000)
+  }
+  command(before, "stored")
+  save(before)
+  for (const prefix of ["", "to/", ""]) command(before, `tail ${prefix}`, prefix)
+  const world = await before.crash()
+  command(world, "new")
+  // No time passes, so the count does not begin.
+  for (const clientId of clientIds) {
+    const [readBefore, client] = [recordsRead(world), world.connect(clientId, persistent)]
+    for (let turn = 0; turn < 100 && world.tenant.registry.get(clientId)?.outbound.feed?.isCurrent !== true; turn++) {
+      await nextTurn()
+      world.settle()
+    }
+    expect(acknowledge(client)).toEqual(["stored", "tail ", "tail to/", "tail ", "new"])
+    expect(recordsRead(world) - readBefore).toBeLessThan(5 * recordsPerMessageMax)
+  }
+  expect([world.tenant.space.log.isCounted, budget.of.tailIndexes.bytes > 0]).toEqual([false, true])
+  await counted(world)
+  expect([queuedCount(world, "back-end"), budget.of.tailIndexes.bytes]).toEqual([20_000, 0])
+})
+
+it("an index of the tail that runs out of memory hides no message", async () => {
+  thresholds.sessionsAtOnce = 0
+  const budget = new Budget({ workingBytes: 320_000 })
+  const before = await start({ budget })
+  publishCommands(before, numbers(4), 1000)
+  const world = await before.crash()
+  expect(world.tenant.space.log.counts[0].tail?.end).toBe(2048)
+  expect(await drain(world)).toEqual(numbers(4))
+})
+
+it("a busy log stores the backlogs of sessions and groups without waiting for a timer", async () => {
+  const before = await start()
+  subscribe(before, "worker", jobs)
+  publish(before, "device", ["command"])
+  publishJobs(before, ["job"], tailOffsetsMax + 100)
+  const world = await before.crash()
+  expect([await drain(world), await drainJobs(world)]).toEqual([["command"], ["job"]])
+  await counted(world)
+  expect(recordsRead(world)).toBeLessThan(1000)
+})
+
+it("a long tail ends however many sessions have new messages, but they are not written again at once", async () => {
+  const world = await start({}, ["back-end"])
+  for (const clientId of numbers(4500)) subscribe(world, clientId, "all")
+  const { backlogs } = world.tenant.store
+  const broadcast = () => {
+    publish(world, "all", ["news"])
+    publish(world, "back-end", Array(tailOffsetsMax).fill(""))
+    save(world)
+  }
+  broadcast()
+  broadcast()
+  expect(backlogs.ends).toEqual([tailOffsetsMax + 1])
+  world.advance(1000)
+  save(world)
+  expect(backlogs.ends).toEqual([2 * tailOffsetsMax + 2])
+})
+
+it.each([1, 100])("a worker's return after crashes reads little more than its jobs (queue of %i)", async (feedQueueMax) => {
+  let world = await start({ feedQueueMax, sources: 2 })
+  subscribe(world, "worker", jobs)
+  for (const round of [["0", "1"], ["2"]]) {
+    publishJobs(world, round, 2000)
+    saveGroups(world)
+    // The group has made no progress since its last snapshot.
+    publishReadings(world, 2000)
+    saveGroups(world)
+    save(world)
+    world = await world.crash()
+  }
+  expect(await drainJobs(world)).toEqual(numbers(3))
+  expect(recordsRead(world)).toBeLessThan(3 * recordsPerMessageMax)
+})
+
+it("a group stores no backlog before the upgrade is finished", async () => {
+  const before = await start({ isFinalized: () => false })
+  subscribe(before, "worker", jobs)
+  publishJobs(before, numbers(2), 200)
+  saveGroups(before)
+  const group = before.tenant.space.group("jobs", "workers")
+  const stored = await Effect.runPromise(GroupStore.open(before.shard("__groups/0"), before.time, []))
+  expect(group && stored.stored(group)).toMatchObject({ positions: [0], backlog: undefined })
+  expect(await drainJobs(await before.crash())).toEqual(numbers(2))
 })
 
 it("the backlog stays cheap and is counted once through several crashes, also if they come before the count", async () => {
@@ -315,6 +448,82 @@ it("a session that is fitted to a shorter log keeps its unacknowledged messages"
   expect(await drain(await world.crash())).toEqual(["0", "1"])
 })
 
+it("a dormant session that is newer than the checkpoint is fitted to a shorter log before new messages come", async () => {
+  thresholds.sessionsAtOnce = 0
+  const before = await start()
+  publishCommands(before, ["0"], 100)
+  save(before)
+  const world = await crashWithShorterLog(before, () => {
+    publishReadings(before, 300)
+    const session = before.tenant.registry.get("device")
+    if (session !== undefined) before.tenant.store.progressChanged(session)
+    before.settle()
+  })
+  // Nothing that is written after the start survives.
+  for (const shard of shardsOf(world, "__sessions")) shard.broken = true
+  publishReadings(world, 100)
+  publishCommands(world, ["1"], 300)
+  expect(await drain(await world.crash())).toEqual(["0", "1"])
+})
+
+it("lost messages do not count against the offline limit", async () => {
+  const before = await start({ offlineMax: 4 })
+  publishCommands(before, numbers(2), 10)
+  const world = await crashWithShorterLog(before, () => {
+    publish(before, "device", ["lost", "lost"])
+    save(before)
+  })
+  await counted(world)
+  publish(world, "device", ["2", "3"])
+  expect(await drain(world)).toEqual(numbers(4))
+})
+
+it("the checkpoint does not hide the backlog of a session whose newest records are lost", async () => {
+  const clientIds = numbers(6)
+  const before = await start({}, ["back-end", ...clientIds])
+  const shard = before.shard("__sessions/1")
+  const shorter = shard.afterCrash(0)
+  for (const clientId of clientIds) publish(before, clientId, ["command"])
+  publishReadings(before, 100)
+  save(before)
+  expect(shard.endOffset()).toBeGreaterThan(shorter.endOffset())
+  shard.afterCrash = () => shorter
+  const world = await before.crash()
+  for (const clientId of clientIds) expect(await drain(world, clientId)).toEqual(["command"])
+})
+
+it.each([
+  { hasBacklog: true, crashesAgain: false },
+  { hasBacklog: true, crashesAgain: true },
+  { hasBacklog: false, crashesAgain: false },
+  { hasBacklog: false, crashesAgain: true }
+])("a group skips no job that takes the offset of a lost record: %j", async ({ crashesAgain, hasBacklog }) => {
+  const before = await start()
+  subscribe(before, "worker", jobs)
+  const kept = hasBacklog ? ["kept"] : []
+  publishJobs(before, kept, 100)
+  let world = await crashWithShorterLog(before, () => {
+    publishReadings(before, 500)
+    saveGroups(before)
+  })
+  world.shard("__groups/0").broken = true
+  publishJobs(world, numbers(3), 200)
+  if (crashesAgain) world = await world.crash()
+  expect(await drainJobs(world)).toEqual([...kept, ...numbers(3)])
+})
+
+it("a job is not taken for the lost one that a worker had in flight at its offset", async () => {
+  const before = await start({}, [])
+  before.connect("worker", persistent).subscribe(jobs, { qos: 2 })
+  const world = await crashWithShorterLog(before, () =>
+    before.connect("publisher").publish("jobs", "lost", { qos: 2, messageId: 1 })
+  )
+  publish(world, "jobs", ["0"])
+  const worker = world.connect("worker", persistent)
+  world.settle()
+  expect(acknowledge(worker)).toEqual(["0"])
+})
+
 it("a stop that writes all sessions leaves nothing to count, however little the log has grown for each", async () => {
   const clientIds = numbers(300)
   const before = await start({}, clientIds)
@@ -381,6 +590,8 @@ it.each(numbers(24).map(Number))("crashes at random lose no message and keep the
   )
   const options = { sources: random.int(1, 3), feedQueueMax: random.pick([1, 4, 100]), isFinalized: () => isFinalized }
   let world = await start(options, ["back-end", ...numbers(4)])
+  subscribe(world, "worker", jobs)
+  const [owedJobs, doneJobs] = [new Set<string>(), new Set<string>()]
   const connecting = { clean: false, properties: { ...persistent.properties, receiveMaximum: 2 } }
   let sentCount = 0
   const receive = ({ client, received }: Device) => {
@@ -395,6 +606,17 @@ it.each(numbers(24).map(Number))("crashes at random lose no message and keep the
     const payload = `extra ${sentCount++}`
     publish(world, "extra", [payload])
     for (const { owedByExtra } of devices) owedByExtra?.push(payload)
+  }
+  const job = () => {
+    const payload = `job ${sentCount++}`
+    publish(world, "jobs", [payload])
+    owedJobs.add(payload)
+  }
+  const work = () => {
+    const worker = world.connect("worker", connecting)
+    world.settle()
+    for (const payload of acknowledge(worker)) doneJobs.add(payload)
+    worker.cut()
   }
   const toggleConnection = (device: Device) => {
     device.client?.cut()
@@ -422,6 +644,8 @@ it.each(numbers(24).map(Number))("crashes at random lose no message and keep the
   const actions: ReadonlyArray<readonly [number, (device: Device) => unknown]> = [
     [6, command],
     [2, broadcast],
+    [3, job],
+    [1, work],
     [3, () => publishReadings(world, random.pick([5, 70, 300]))],
     [2, toggleConnection],
     [1, toggleSubscription],
@@ -439,6 +663,8 @@ it.each(numbers(24).map(Number))("crashes at random lose no message and keep the
   }
   await crash()
   await counted(world)
+  for (const payload of await drainJobs(world)) doneJobs.add(payload)
+  expect(doneJobs).toEqual(owedJobs)
   for (const { clientId, owed, owedByExtra = [], received } of devices) {
     for (const payload of await drain(world, clientId)) received.add(payload)
     expect([...received].filter((payload) => payload.startsWith("own"))).toEqual([...owed])

@@ -1,7 +1,7 @@
 /**
  * Counts, after a restart, what waits in the log for subscribers: one pass over each source for all of them, a piece at a time, beside other
- * work. The feeds learn from it where their entries are. A subscriber that returns before it is done gets the rest of its backlog as the pass
- * finds it (`CountProgress`), and the pass then does not rest. The pass leaves out the part of the log whose backlogs were stored.
+ * work. The feeds learn from it where their entries are. A subscriber that returns before it is done uses the index of the tail, or else gets the
+ * rest of its backlog as the pass finds it (`CountProgress`), and the pass then does not rest. The pass leaves out the part of the log whose backlogs were stored.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../subscribers/Match.js"
@@ -15,7 +15,7 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 const pieceBytesMax = 128 * 1024
 /** Between two pieces: clients that are there come first. */
 const restMs = 2
-/** The count of a longer log, or for a crowd, begins after a wait. It would otherwise add to the turns in which the node opens its listeners. */
+/** The count of a longer log, or for a crowd, waits this long unless a client needs it. It would otherwise slow the opening of the listeners. */
 const shortLogOffsetsMax = 10_000
 const beginningMs = 250
 
@@ -109,11 +109,21 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
     }
     log.read(source, from, pieceBytesMax, isDense ? everyTopic : stretch.isWaitedFor, countPiece, !isDense, () => stretch.end)
   }
+  const countLater = (source: number, from: number, until: number): void => {
+    let hasStarted = false
+    const start = () => {
+      if (hasStarted) return
+      hasStarted = true
+      countFrom(source, from, until)
+    }
+    time.after(beginningMs, start)
+    log.counts[source].onAwaited = () => time.after(restMs, start)
+  }
   for (let source = 0; source < log.sourceCount; source++) {
     const [from, until] = [Math.max(log.start(source), log.counts[source].storedEnd), log.dispatched(source)]
     log.counts[source].begin(from, until)
     const isShort = until - from <= shortLogOffsetsMax && !routes.hasCrowds
     if (isShort || log.counts[source].isAwaited) countFrom(source, from, until)
-    else time.after(beginningMs, () => countFrom(source, from, until))
+    else countLater(source, from, until)
   }
 }

@@ -60,3 +60,16 @@ export const rangesWithin = (ranges: Ranges, start: number, end: number): Ranges
   for (let at = 0; at < ranges.length; at += 2) list.add(Math.max(start, ranges[at]), ranges[at + 1])
   return list.ranges
 }
+
+/** The part of a backlog that lies in a log with this end. */
+export const limitedBacklog = ({ knownEnd, ranges }: SourceBacklog, logEnd: number): SourceBacklog => ({
+  knownEnd: Math.min(knownEnd, logEnd),
+  ranges: rangesWithin(ranges, 0, logEnd)
+})
+
+/** The number of offsets in the ranges of all sources. */
+export const offsetCountOf = (sources: ReadonlyArray<SourceBacklog>): number => {
+  let count = 0
+  for (const { ranges } of sources) for (let at = 0; at < ranges.length; at += 2) count += ranges[at + 1] - ranges[at]
+  return count
+}

@@ -1,9 +1,11 @@
 /**
  * How far the count of the backlog (`countBacklog`) has come in one source, and the feeds that wait for it.
  *
- * The feed of a returning client reads the uncounted part of the log only while it keeps finding its own entries there. It then waits until
- * the count has found its next entry, or has ended. So the messages of other sessions are read once, however many clients return.
+ * The feed of a returning client usually finds its uncounted entries in the index of the tail. It reads a part of the log that has no index
+ * only while it keeps finding its own entries there. It then waits until the count has found its next entry, or has ended. So the messages of
+ * other sessions are read once, however many clients return.
  */
+import type { TailIndex } from "./TailIndex.js"
 
 /** The feed of a client that has returned before the count has ended. */
 export interface CountFollower {
@@ -23,6 +25,10 @@ export class CountProgress {
   storedEnd = 0
   /** Where the count ends. It is infinite until the count has begun. */
   until = Number.POSITIVE_INFINITY
+  /** It begins where the count does, and is dropped when the count ends. */
+  tail: TailIndex | undefined = undefined
+  /** Called once, when a client comes to depend on the count. It must not deliver anything at once. */
+  onAwaited: (() => void) | undefined = undefined
   /** The offsets that all feeds together may search beyond their own limits. */
   private spareOffsets = 0
   private isStalled = false
@@ -105,6 +111,8 @@ export class CountProgress {
   /** The feed has read this many uncounted offsets without finding an entry. */
   noteSearch(follower: CountFollower, count: number): void {
     this.searchedByFollower.set(follower, (this.searchedByFollower.get(follower) ?? 0) + count)
+    this.onAwaited?.()
+    this.onAwaited = undefined
   }
 
   /** The feed has found an entry, and may search again. */
@@ -117,7 +125,13 @@ export class CountProgress {
     if (this.isAwaited) this.searchedByFollower.delete(follower)
   }
 
+  dropTail(): void {
+    this.tail?.close()
+    this.tail = undefined
+  }
+
   private end(): void {
+    this.dropTail()
     this.wake()
     this.searchedByFollower.clear()
   }

@@ -5,8 +5,8 @@
  * Per source the feed is *live* (it has seen everything dispatched; entries come from memory) or *lagging*: it takes part in reading the
  * log again (`LogReplay`) from its position, while it has room. It lags when its queue was full, and when there came something for its
  * reader while that was away; it is live again when it has got the last of that. It skips the gaps between the entries that it has missed
- * (`BacklogGaps`), so catching up costs as much as its own backlog. After a restart, it learns them from its stored `backlog`, and from
- * the count of the rest of the log (`CountProgress`).
+ * (`BacklogGaps`), so catching up costs as much as its own backlog. After a restart, it learns them from its stored backlog
+ * (`FeedBacklog`), and for the rest of the log from an index (`TailIndex`) or from the count (`CountProgress`).
  *
  * Invariants
  * - Entries of one source reach the reader in offset order, each once between `attach` and `detach`.
@@ -17,6 +17,7 @@
 import { type Gaps, gapOffsetsMin, gapStartAt, offsetAfterGaps } from "./BacklogGaps.js"
 import { type Backlog, RangeList, type Ranges } from "./BacklogRanges.js"
 import type { CountFollower } from "./CountProgress.js"
+import { RestoredBacklog } from "./FeedBacklog.js"
 import type { FeedQueues } from "./FeedQueues.js"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
@@ -59,19 +60,6 @@ interface Mark {
   readonly positions: ReadonlyArray<number>
 }
 
-/** What a feed keeps of its stored backlog until the count has ended. */
-interface Restored {
-  readonly knownEnds: ReadonlyArray<number>
-  /** The entries before the known ends that still wait. */
-  count: number
-  /** The entries after the known ends that were missed since. */
-  laterCount: number
-}
-
-/** The limits of a stored backlog. The progress of a connected reader may be written for each message, so it has fewer ranges. */
-const rangesMax = 16_384
-const attachedRangesMax = 256
-
 /** What `offlineMax` drops goes in so many parts of it: the log need not be held for it until the reader is back. */
 const marksMax = 32
 
@@ -102,7 +90,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
   private countedEnds: Array<number | undefined> | undefined = undefined
   /** The count of the backlog covers all that the reader wants. */
   private followsCount = false
-  private restored: Restored | undefined = undefined
+  private restoredBacklog: RestoredBacklog | undefined = undefined
   /** False until the feed was live once or has restored its count: of what it missed before a restart not all may be counted. */
   private isCounted = false
   /** Oldest of them that the offline limit says to pass over. */
@@ -138,30 +126,40 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     if (backlog === undefined) return
     const { count, sources } = backlog
     for (const [source, { ranges }] of sources.entries())
-      for (let at = 2; at < ranges.length; at += 2) this.addGap(source, ranges[at - 1], ranges[at])
+      if (ranges.length > 2) this.narrow(source, ranges[0], ranges[ranges.length - 1], ranges)
     this.countedEnds = sources.map(({ ranges }) => ranges.at(-1))
-    this.restored = { knownEnds: sources.map(({ knownEnd }) => knownEnd), count, laterCount: 0 }
+    this.restoredBacklog = new RestoredBacklog(backlog)
     this.isCounted =
       count > 0 && sources.every(({ knownEnd }, source) => Math.max(knownEnd, this.position(source)) >= this.log.start(source))
     this.missedCount = count
   }
 
-  /** The backlog to store, or undefined if nothing waits. Until the count is complete, it ends where the restored one did. */
-  backlog(): Backlog | undefined {
-    if (this.isCurrent) return undefined
-    const { counts, isCounted } = this.log
-    if (isCounted) this.restored = undefined
-    const { restored, waitingCount } = this
-    const countMax = Math.ceil((this.attached ? attachedRangesMax : rangesMax) / counts.length)
-    const sources = counts.map(({ storedEnd }, source) => {
-      // A member of a crowd is offered an entry before the log has dispatched it.
-      const offeredEnd = Math.max(this.log.dispatched(source), this.missedEnds[source], this.position(source))
-      const knownEnd = isCounted ? offeredEnd : (restored?.knownEnds[source] ?? storedEnd)
-      return { knownEnd, ranges: this.ranges(source, countMax, knownEnd) }
-    })
-    if (sources.every(({ ranges }) => ranges.length === 0)) return undefined
-    const restoredCount = restored === undefined ? 0 : Math.min(restored.count, waitingCount - restored.laterCount)
-    return { count: isCounted ? waitingCount : Math.max(0, restoredCount), sources }
+  /** Undefined once the count is complete. */
+  get restored(): RestoredBacklog | undefined {
+    if (this.restoredBacklog !== undefined && this.log.isCounted) this.restoredBacklog = undefined
+    return this.restoredBacklog
+  }
+
+  /** From `start` to `end`, only the ranges hold entries for the reader. */
+  narrow(source: number, start: number, end: number, ranges: Ranges): void {
+    for (let at = 0; at <= ranges.length; at += 2) this.addGap(source, at === 0 ? start : ranges[at - 1], ranges[at] ?? end)
+  }
+
+  /** After a restart, looks up the reader's entries in the index of the log's tail. The filters must match all topics that it wants. */
+  narrowTail(filters: ReadonlyArray<string>): void {
+    for (const [source, { tail }] of this.log.counts.entries()) {
+      if (tail === undefined) continue
+      const start = this.followsCount ? this.countedEnd(source) : Math.max(this.position(source), tail.start)
+      const end = Math.min(tail.end, this.missedEnds[source])
+      if (start >= end) continue
+      this.narrow(source, start, end, tail.rangesOf(filters, start, end))
+      this.raiseCountedEnd(source, end)
+    }
+  }
+
+  /** The feed knows of all its entries before this offset. A member of a crowd is offered an entry before the log has dispatched it. */
+  offeredEnd(source: number): number {
+    return Math.max(this.log.dispatched(source), this.missedEnds[source], this.position(source))
   }
 
   /** The parts of the log before `end` that may hold entries which the reader has not accepted. */
@@ -173,11 +171,15 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     }
     const [position, missedEnd, gaps] = [this.position(source), this.missedEnds[source], this.gapsBySource?.[source] ?? none]
     // The count has found nothing for the reader from `countedEnd` to `reached`.
-    const countedEnd = Math.max(position, this.countedEnds?.[source] ?? 0, this.log.start(source))
+    const countedEnd = this.countedEnd(source)
     const reached = this.followsCount ? this.log.counts[source].reached : 0
     if (countedEnd < reached) list.addWithout(position, Math.min(countedEnd, missedEnd), gaps)
     list.addWithout(countedEnd < reached ? reached : position, missedEnd, gaps)
     return list.ranges
+  }
+
+  get isAttached(): boolean {
+    return this.attached
   }
 
   get gapCount(): number {
@@ -323,18 +325,13 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
 
   private addMissed(): void {
     this.missedCount++
-    if (this.restored !== undefined) this.restored.laterCount++
+    this.restoredBacklog?.noteMissed()
   }
 
-  /** The entry no longer waits. `waitingCount` cannot show that, because the queue may hold later entries that were never counted. */
-  private uncountRestored(entry: LogEntry): void {
-    const { restored } = this
-    if (restored !== undefined && entry.offset < restored.knownEnds[entry.source]) restored.count--
-  }
-
-  private count({ offset, source }: LogEntry): void {
+  private count(entry: LogEntry): void {
+    const { offset, source } = entry
     // A backlog that was stored after the checkpoint has some of the entries that are counted.
-    if (offset < (this.restored?.knownEnds[source] ?? 0)) return
+    if (this.restoredBacklog?.includes(entry) === true) return
     // A feed that has been attached may have counted the entry itself.
     if (!this.wasAttached) this.addMissed()
     if (!this.log.counts[source].isRunning) return
@@ -371,7 +368,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     this.log.counts[source].noteEntry(this)
     if (this.skip > 0) {
       this.skip--
-      this.uncountRestored(entry)
+      this.restoredBacklog?.noteRemoved(entry)
       this.missedCount--
       this.reader.lost(1, "offline-max")
       this.positions[source] = offset + 1
@@ -391,7 +388,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     const { source, offset } = entry
     if (this.queuedCount === 0 && this.reader.capacity > 0) {
       this.positions[source] = offset + 1
-      this.uncountRestored(entry)
+      this.restoredBacklog?.noteRemoved(entry)
       this.reader.accept(entry, match)
       return true
     }
@@ -409,7 +406,7 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
       this.queue[this.head++] = undefined
       this.addBytes(-entry.message.sizeBytes)
       this.addEntries(-1)
-      this.uncountRestored(entry)
+      this.restoredBacklog?.noteRemoved(entry)
       this.reader.accept(entry, match)
     }
     if (this.head === this.queue.length && this.head > 0) {
@@ -532,9 +529,14 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
     ends[source] = Math.max(ends[source] ?? 0, end)
   }
 
+  /** The counted part of the log holds nothing that the feed has to read from this offset on. */
+  private countedEnd(source: number): number {
+    return Math.max(this.position(source), this.countedEnds?.[source] ?? 0, this.log.start(source))
+  }
+
   /** Whether the feed is past all that was counted for it. It must first learn of a loss by retention, from a read at its position. */
   private hasReadCounted(source: number): boolean {
-    return (this.positions[source] as number) >= Math.max(this.countedEnds?.[source] ?? 0, this.log.start(source))
+    return this.position(source) >= this.countedEnd(source)
   }
 
   /** Moves the position past the entries that are known to be for other readers. */

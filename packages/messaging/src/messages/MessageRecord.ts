@@ -115,6 +115,9 @@ export const appendReceived = (builder: RecordBatchBuilder, message: Message): v
 /** Whether another node has passed on a message of the log: it goes no further. */
 export const wasReceived = ({ origin }: Message): boolean => origin?.startsWith(receivedOrigin) === true
 
+/** False only if no message of the batch has an origin. That is much quicker to see than to decode them. */
+export const mayHaveOrigins = (batch: Uint8Array): boolean => new RecordCursor(batch).bytes.includes(headerName.origin)
+
 /** Adds a record without a value: compaction forgets the key. */
 export const appendRemoval = (builder: RecordBatchBuilder, key: string, timestampMs = 0): void => {
   builder.append(timestampMs, key, undefined)

@@ -102,7 +102,7 @@ export const openSpace = (tenant: string, parts: OpeningParts): Effect.Effect<Te
     delayed.onBlocked = ({ id, message }, cause) =>
       run(Effect.annotateLogs(Effect.logWarning(blockedLine), { tenant, id, topic: message.topic, cause }))
     delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
-    const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
+    const groupStore = yield* GroupStore.open(yield* shard("__groups"), time, log.ends())
     const positions = yield* StreamPositions.open(yield* shard("__streams"), time)
     const streams = new Streams(tenant, engines, routes, time, { positions, run }, elsewhere, compressionOf)
     const checks = { refusesState, isFinalized: () => isFinalized(metadata.image()) }

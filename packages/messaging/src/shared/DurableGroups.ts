@@ -2,10 +2,13 @@
  * The shared groups of a tenant, and the feeds of those whose members' sessions outlive their connections.
  */
 import { placeKey } from "./core/GroupRecords.js"
+import { type StoredGroup, unreadRanges } from "./core/StoredGroup.js"
 import type { GroupPlace, Holder } from "../subscribers/GroupSnapshot.js"
 import { isTransferHolder } from "./GroupOverflow.js"
 import type { GroupStore } from "./GroupStore.js"
+import { groupBacklogOf, writeCostOf } from "../log/FeedBacklog.js"
 import type { FeedReader, LogFeed } from "../log/LogFeed.js"
+import { growthBetween, isWorthSaving } from "../log/LogGrowth.js"
 import type { MessageLog } from "../log/MessageLog.js"
 import type { SharedGroup, SharedStrategy } from "../subscribers/SharedGroup.js"
 
@@ -14,11 +17,15 @@ export interface GroupSurroundings {
   readonly log: MessageLog
   readonly groupStore: GroupStore
   readonly counters: { sharedDropped: number }
+  isFinalized(): boolean
   createFeed<M>(reader: FeedReader<M>, positions: ReadonlyArray<number>): LogFeed<M>
 }
 
 export class DurableGroups {
   private readonly groups = new Set<SharedGroup>()
+  private readonly feedsByGroup = new Map<SharedGroup, LogFeed<SharedGroup>>()
+  /** The ends of the log when all groups were last saved. */
+  private savedEnds: ReadonlyArray<number> = []
   /** False until those who were here before have said what they still need. */
   isRestored = false
 
@@ -50,6 +57,7 @@ export class DurableGroups {
     if (group.feed === undefined) return
     group.feed.close()
     group.feed = undefined
+    this.feedsByGroup.delete(group)
     this.space.log.release(group)
     this.space.groupStore.retire(group, this.space.log.ends())
   }
@@ -81,9 +89,28 @@ export class DurableGroups {
     this.space.groupStore.started()
   }
 
+  /** Saves the groups that have made progress. */
   save(): void {
-    if (!this.isRestored) return
-    for (const group of this.groups) if (group.feed !== undefined && !group.isUnchanged) this.space.groupStore.save(group)
+    if (this.saveAllIfCheap()) return
+    for (const group of this.feedsByGroup.keys()) if (!group.isUnchanged) this.space.groupStore.save(group)
+  }
+
+  /** A group that waits for a worker makes no progress, but a restart must read the log from the end of its stored backlog. */
+  saveAll(): void {
+    const { groupStore, log } = this.space
+    this.savedEnds = log.counts.map((_, source) => log.dispatched(source))
+    for (const [group, feed] of this.feedsByGroup) if (!group.isUnchanged || !feed.isCurrent) groupStore.save(group)
+  }
+
+  /** Returns false if the log has grown too little since the last `saveAll`. */
+  saveAllIfCheap(): boolean {
+    const { log } = this.space
+    let cost = 0
+    for (const feed of this.feedsByGroup.values()) cost += writeCostOf(feed)
+    const ends = log.counts.map((_, source) => log.dispatched(source))
+    if (!isWorthSaving(growthBetween(this.savedEnds, ends), cost)) return false
+    this.saveAll()
+    return true
   }
 
   private restoreGroup(group: SharedGroup, isBegun: (holder: Holder) => boolean): void {
@@ -106,11 +133,11 @@ export class DurableGroups {
       }
     }
     if (transfers.length > 0) group.overflow?.resolve(transfers)
-    this.begin(group, positions)
+    this.begin(group, positions, stored)
     group.recover(unheld)
   }
 
-  private begin(group: SharedGroup, positions: ReadonlyArray<number>): void {
+  private begin(group: SharedGroup, positions: ReadonlyArray<number>, stored?: StoredGroup): void {
     const { counters, groupStore, log } = this.space
     const reader: FeedReader<SharedGroup> = {
       get capacity() {
@@ -122,9 +149,18 @@ export class DurableGroups {
       }
     }
     const feed = this.space.createFeed(reader, positions)
+    if (stored?.backlog !== undefined) {
+      for (const [source, { knownEnd }] of stored.backlog.entries())
+        feed.narrow(source, positions[source], knownEnd, unreadRanges(stored, source))
+    }
+    feed.narrowTail([group.filter])
     group.feed = feed
+    this.feedsByGroup.set(group, feed)
     log.hold(group)
-    groupStore.keep(group, () => group.snapshot(feed))
+    groupStore.keep(group, () => ({
+      ...group.snapshot(feed),
+      backlog: this.space.isFinalized() ? groupBacklogOf(feed, log) : undefined
+    }))
     feed.attach()
   }
 }

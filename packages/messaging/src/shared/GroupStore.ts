@@ -15,6 +15,8 @@ import { type ChangedState, StateWriter } from "@effectmq/eventsource/tables/Sta
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import {
   decodeHandOuts,
@@ -24,25 +26,21 @@ import {
   handOutsKey,
   placeKey,
   readGroupKey,
-  snapshotKey
+  snapshotKey,
+  type StoredSnapshot
 } from "./core/GroupRecords.js"
-import type { GroupPlace, GroupSnapshot, Holder } from "../subscribers/GroupSnapshot.js"
+import { limitedSnapshot, type StoredGroup } from "./core/StoredGroup.js"
+import type { GroupPlace, Holder } from "../subscribers/GroupSnapshot.js"
 import type { HandOutJournal, SharedGroup } from "../subscribers/SharedGroup.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** Hand-outs behind one snapshot: past them another is written. */
 const handOutsMax = 4096
 
-/** A group as the topic holds it, its hand-outs put into the snapshot. */
-export interface StoredGroup {
-  readonly positions: ReadonlyArray<number>
-  /** By source and offset. */
-  readonly placesByKey: ReadonlyMap<string, GroupPlace>
-}
-
 interface Loaded {
   generation: number
   positions: ReadonlyArray<number> | undefined
+  backlog?: StoredGroup["backlog"]
   readonly placesByKey: Map<string, GroupPlace>
   /** One past the highest number of its hand-outs. */
   numbers: number
@@ -51,7 +49,7 @@ interface Loaded {
 /** One group's part of the topic. */
 class GroupLog {
   /** What there is to write; undefined removes everything. */
-  snapshot: (() => GroupSnapshot) | undefined
+  snapshot: (() => StoredSnapshot) | undefined
   isDirty = true
   handOuts: Array<GroupPlace> = []
   /** To be called when what is dirty is durable. */
@@ -79,6 +77,21 @@ interface Written {
   readonly gates: ReadonlyArray<() => void>
 }
 
+const storedOf = (loaded: Loaded | undefined): StoredGroup | undefined =>
+  loaded?.positions && { positions: loaded.positions, placesByKey: loaded.placesByKey, backlog: loaded.backlog }
+
+const load = (loaded: Loaded, snapshot: StoredSnapshot | undefined): void => {
+  loaded.positions = snapshot?.positions
+  loaded.backlog = snapshot?.backlog
+  loaded.placesByKey.clear()
+  for (const place of snapshot?.places ?? []) loaded.placesByKey.set(placeKey(place.source, place.offset), place)
+}
+
+const notFitted = definiteError({
+  reason: "io",
+  message: "the MQTT log has lost its last records, and the corrected positions of shared subscriptions cannot be stored"
+})
+
 const keyOf = (group: SharedGroup): string => snapshotKey(group.name, group.filter)
 
 export class GroupStore implements HandOutJournal, ChangedState<Written> {
@@ -92,18 +105,43 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
     this.writer = new StateWriter(shard, time, this)
   }
 
-  static open(shard: Shard, time: Time): Effect.Effect<GroupStore, StorageError | OffsetOutOfRange> {
+  /** `logEnds` has the end of each source of the log, which must not grow meanwhile. */
+  static open(
+    shard: Shard,
+    time: Time,
+    logEnds: ReadonlyArray<number>
+  ): Effect.Effect<GroupStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
       const store = new GroupStore(shard, time)
       yield* replayState(shard, (record) => store.take(recordKeyOf(record), record.value))
+      yield* store.fitToLog(logEnds)
       return store
     })
   }
 
+  private fitToLog(logEnds: ReadonlyArray<number>): Effect.Effect<void, StorageError> {
+    for (const [key, loaded] of this.loadedByKey) {
+      const stored = storedOf(loaded)
+      const limited = stored && limitedSnapshot(stored, logEnds)
+      if (limited === undefined) continue
+      load(loaded, limited)
+      const log = this.log(key, loaded.numbers)
+      log.snapshot = () => limited
+      this.mark(log)
+    }
+    return awaitCallback((resume) =>
+      this.writer.whenWritten((isWritten) => {
+        // No group is kept yet. A store that fails to open must not repeat the write either.
+        this.logsByKey.clear()
+        this.marked.clear()
+        resume(isWritten ? Effect.void : Effect.fail(notFitted))
+      })
+    )
+  }
+
   /** The group as it was stored before the start; undefined where it was not. */
   stored(group: SharedGroup): StoredGroup | undefined {
-    const loaded = this.loadedByKey.get(keyOf(group))
-    return loaded?.positions === undefined ? undefined : { positions: loaded.positions, placesByKey: loaded.placesByKey }
+    return storedOf(this.loadedByKey.get(keyOf(group)))
   }
 
   /** The groups that were stored before the start. */
@@ -123,7 +161,7 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
   }
 
   /** From now on the group is kept. */
-  keep(group: SharedGroup, snapshot: () => GroupSnapshot): void {
+  keep(group: SharedGroup, snapshot: () => StoredSnapshot): void {
     const key = keyOf(group)
     const log = this.log(key, this.loadedByKey.get(key)?.numbers ?? 0)
     log.snapshot = snapshot
@@ -278,10 +316,8 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
       return
     }
     const snapshot = value === undefined ? undefined : decodeSnapshot(value)
-    loaded.placesByKey.clear()
-    loaded.positions = snapshot?.positions
+    load(loaded, snapshot)
     loaded.generation = snapshot?.generation ?? -1
     this.generation = Math.max(this.generation, loaded.generation)
-    for (const place of snapshot?.places ?? []) loaded.placesByKey.set(placeKey(place.source, place.offset), place)
   }
 }

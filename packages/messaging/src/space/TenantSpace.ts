@@ -308,6 +308,10 @@ export class TenantSpace implements StreamReaders {
     this.delayed.start((message, acknowledger) => this.path.publishDue(message, acknowledger), originsInLog)
     this.streams.start(this)
     if (!this.log.lacksReaders) countBacklog(this.routes, this.log, this.time)
+    this.log.growth.listen(() => {
+      this.shared.durable.saveAllIfCheap()
+      this.peers?.save()
+    })
   }
 
   /**
@@ -332,7 +336,7 @@ export class TenantSpace implements StreamReaders {
     this.shared.stop()
     this.delayed.stop()
     this.streams.stop()
-    this.saveGroups()
+    this.shared.durable.saveAll()
     this.peers?.save()
     this.streams.save()
     this.flush()

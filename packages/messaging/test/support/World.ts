@@ -88,7 +88,7 @@ export class World {
           Delayed.open(shards.delayed, this.time, { countMax: 2, bytesMax: options.delayedBytesMax ?? 100_000 })
         ),
         streams: new Streams("default", noEngines, routes, this.time),
-        groupStore: Effect.runSync(GroupStore.open(shards.groups, this.time)),
+        groupStore: Effect.runSync(GroupStore.open(shards.groups, this.time, log.ends())),
         time: this.time,
         random: options.random ?? (() => 0.5)
       },

@@ -52,10 +52,10 @@ export class DormantSessions implements Dormant<Session> {
     return loaded && this.rebuild(this.index.clientIdOf(slot), loaded)
   }
 
-  /** Rebuilds the sessions that others depend on, or all of them. */
-  *wakeUrgent(areAllUrgent = false): Generator<undefined, void> {
+  /** Rebuilds the sessions that others depend on. */
+  *wakeUrgent(): Generator<undefined, void> {
     for (let slot = 0; slot < this.index.slotCount; slot++) {
-      const woken = areAllUrgent || this.index.isUrgent(slot) ? this.wakeSlot(slot) : undefined
+      const woken = this.index.isUrgent(slot) ? this.wakeSlot(slot) : undefined
       if (woken !== undefined || slot % slotsPerLook === 0) yield
     }
   }

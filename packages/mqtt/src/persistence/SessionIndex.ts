@@ -32,8 +32,11 @@ export class SessionIndex {
   private readonly seed = (Math.random() * 2 ** 31) | 0
   private readonly reader = new ByteReader()
 
-  /** `add` refuses the records of the excluded client ids. */
-  constructor(excludedIds: Iterable<string>) {
+  /** `add` refuses the records of the excluded client ids. `logEnds` has the end of each source of the log. */
+  constructor(
+    excludedIds: Iterable<string>,
+    private readonly logEnds: ReadonlyArray<number> = []
+  ) {
     this.places.add()
     for (const clientId of excludedIds) {
       const bytes = Buffer.from(clientId)
@@ -66,11 +69,11 @@ export class SessionIndex {
       this.incarnationMax = Math.max(this.incarnationMax, value?.varlong() ?? 0)
     } else if (kind === progressKind) {
       slots.set(slot, Slot.progress, place)
-      flags = value && isUrgentProgress(value) ? flags | Flag.urgentProgress : flags & ~Flag.urgentProgress
+      flags = value && isUrgentProgress(value, this.logEnds) ? flags | Flag.urgentProgress : flags & ~Flag.urgentProgress
     } else {
       places.set(place, Place.earlier, slots.get(slot, Slot.subscription))
       slots.set(slot, Slot.subscription, place)
-      if (value && isUrgentSubscription(value, bytes[idEnd + 1])) flags |= Flag.urgentSubscription
+      if (value && isUrgentSubscription(value, bytes[idEnd + 1], this.logEnds)) flags |= Flag.urgentSubscription
     }
     slots.set(slot, Slot.flags, flags)
     return true

@@ -13,7 +13,9 @@
  * the upgrade is finished, because release 0.10.0 writes progress without backlogs.
  */
 import type { LargeSet } from "@effectmq/messaging/collections/LargeSet"
-import { rangesWithin } from "@effectmq/messaging/log/BacklogRanges"
+import { offsetCountOf, rangesWithin } from "@effectmq/messaging/log/BacklogRanges"
+import { writeCostOf } from "@effectmq/messaging/log/FeedBacklog"
+import { growthBetween, tailOffsetsMax } from "@effectmq/messaging/log/LogGrowth"
 import type { MessageLog } from "@effectmq/messaging/log/MessageLog"
 import type { Session } from "../sessions/core/Session.js"
 import type { StoredProgress } from "../sessions/core/SessionRecords.js"
@@ -21,8 +23,8 @@ import { sessionSet } from "../sessions/sessionSet.js"
 
 /** The log must grow by this many offsets for each session that is written, so the writes cost a fraction of what the messages do. */
 const offsetsPerSession = 4
-/** Writing this many gaps of a backlog costs about as much as the rest of a session. */
-const gapsPerSession = 64
+/** A long tail is a reason to write them sooner. That can happen again after this time for each session, so it takes a few percent of a core. */
+const restMsPerSession = 0.2
 
 /** The sessions to write before a checkpoint with later backlog ends. */
 export interface DueBacklogs {
@@ -33,7 +35,9 @@ export interface DueBacklogs {
 export class StoredBacklogs {
   private marked = sessionSet()
   /** The cost of writing the marked sessions, in sessions without gaps. */
-  private cost = 0
+  cost = 0
+  /** Until this uptime, a long tail is no reason to write. */
+  private restEndMs = Number.NEGATIVE_INFINITY
   /** The ends of the log's sources at the restart. */
   logEnds: ReadonlyArray<number> = []
   private isFinalized = (): boolean => false
@@ -46,13 +50,16 @@ export class StoredBacklogs {
     return this.isFinalized()
   }
 
-  /** Must be called before sessions are restored. Returns false if the log has lost records that the stored ends cover. */
-  open(log: MessageLog, isFinalized: () => boolean): boolean {
+  /**
+   * Must be called before sessions are restored. Returns false if the stored ends are void, because the log or the sessions have lost records
+   * that they cover.
+   */
+  open(log: MessageLog, isFinalized: () => boolean, areSessionsComplete: boolean): boolean {
     // A node that takes over may not have learnt yet that the upgrade is finished.
     let wasFinalized = this.ends.length > 0
     this.isFinalized = () => (wasFinalized ||= isFinalized())
     this.logEnds = log.counts.map((_, source) => log.dispatched(source))
-    const isValid = this.ends.every((end, source) => end <= this.logEnds[source])
+    const isValid = areSessionsComplete && this.ends.every((end, source) => end <= this.logEnds[source])
     if (!isValid) this.ends = []
     for (const [source, count] of log.counts.entries()) count.skipStored(this.ends[source] ?? 0)
     return isValid
@@ -66,25 +73,23 @@ export class StoredBacklogs {
     const { backlog, isOvertaken, positions } = progress
     if (backlog === undefined && isOvertaken !== true)
       return { ...progress, positions: positions.map((position, source) => Math.max(position, this.ends[source] ?? 0)) }
-    let offsetCount = 0
     const sources = positions.map((position, source) => {
       const stored = backlog?.sources[source]
       const knownEnd = Math.max(stored?.knownEnd ?? 0, this.ends[source] ?? 0)
       // A session without a backlog learns of its loss by reading the part of the log that retention has removed.
       const ranges = rangesWithin(stored?.ranges ?? [position, log.start(source)], position, this.logEnds[source])
-      for (let at = 0; at < ranges.length; at += 2) offsetCount += ranges[at + 1] - ranges[at]
       return { knownEnd, ranges }
     })
     return {
       ...progress,
       positions: sources.map(({ knownEnd, ranges }, source) => ranges[0] ?? Math.max(positions[source], knownEnd)),
-      backlog: { count: Math.min(backlog?.count ?? 0, offsetCount), sources }
+      backlog: { count: Math.min(backlog?.count ?? 0, offsetCountOf(sources)), sources }
     }
   }
 
   mark(session: Session): void {
     this.marked.add(session)
-    this.cost += 1 + (session.outbound.feed?.gapCount ?? 0) / gapsPerSession
+    this.cost += writeCostOf(session.outbound.feed)
   }
 
   forget(session: Session): void {
@@ -92,10 +97,18 @@ export class StoredBacklogs {
   }
 
   /** Returns the marked sessions if the backlog ends should move to the positions now. Up to `freeCount` sessions need no growth of the log. */
-  takeIfDue(log: MessageLog, positions: ReadonlyArray<number>, freeCount: number): DueBacklogs | undefined {
+  takeIfDue(
+    log: MessageLog,
+    positions: ReadonlyArray<number>,
+    { freeCount, uptimeMs }: { readonly freeCount: number; readonly uptimeMs: number }
+  ): DueBacklogs | undefined {
     if (!this.areStored || !log.isCounted) return undefined
-    const growth = positions.reduce((sum, position, source) => sum + position - (this.ends[source] ?? 0), 0)
-    if (growth <= 0 || (growth < offsetsPerSession * this.cost && this.marked.size > freeCount)) return undefined
+    const growth = growthBetween(this.ends, positions)
+    if (growth <= 0) return undefined
+    if (growth < offsetsPerSession * this.cost && this.marked.size > freeCount) {
+      if (growth < tailOffsetsMax || uptimeMs < this.restEndMs) return undefined
+      this.restEndMs = uptimeMs + restMsPerSession * this.cost
+    }
     const due = { sessions: this.marked, cost: this.cost }
     this.marked = sessionSet()
     this.cost = 0

@@ -57,20 +57,15 @@ export const restoreSessions = (
     const finishers: Array<() => void> = []
     const unwritten: Array<() => void> = []
     const { backlogs } = store
-    // New messages will take the offsets that the log has lost, so the checkpoint must stop covering them at once.
-    const hasLostRecords = !backlogs.open(space.log, space.isFinalized)
-    if (hasLostRecords) store.clearBacklogEnds()
-    // Progress that is written earlier would lack the messages in flight.
-    let mayWrite = false
+    yield* store.fitToLog(space.log, space.isFinalized)
+    /** The sessions that referred to lost records of the log. They are all urgent, so none is rebuilt later. */
+    const fitted: Array<Session> = []
     const rebuild = (clientId: string, asStored: LoadedSession): Session => {
       const loaded = withinLog(asStored, backlogs.logEnds)
       const progress = loaded.progress && backlogs.restored(store.withoutReleased(loaded.progress, space.log), space.log)
       const session = makeSession(context, clientId, loaded, progress)
       registry.restored(session)
-      if (loaded !== asStored) {
-        if (mayWrite) rewrite(session)
-        else unwritten.push(() => rewrite(session))
-      }
+      if (loaded !== asStored) fitted.push(session)
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
       return session
@@ -80,8 +75,9 @@ export const restoreSessions = (
       const dormant = new DormantSessions(context, opened.undecoded, rebuild)
       registry.sessionsByClientId.dormant = dormant
       registry.passIncarnation(opened.undecoded.incarnationMax)
-      yield* inSteps("mqtt.session-restore", dormant.wakeUrgent.bind(dormant, hasLostRecords))
+      yield* inSteps("mqtt.session-restore", dormant.wakeUrgent.bind(dormant))
     }
+    if (registry.size > 0) yield* space.log.indexTails
     yield* fetchAll(space, wanted)
     yield* visitInSteps("mqtt.session-restore", finishers, (finish) => finish())
 
@@ -118,12 +114,13 @@ export const restoreSessions = (
       registry.sessionsByClientId.awake(),
       (session) => session.inboundCount > 0 && session.inbound.settle()
     )
+    // Progress that is written earlier would lack the messages in flight. From here on, the log can grow.
+    yield* store.rewrite(fitted.splice(0))
     if (restoreParked !== undefined) yield* restoreParked(context, registry, willsByOrigin)
     space.restored(fired, (holder) => {
       const session = registry.get(holder.clientId)
       return session?.incarnation !== holder.incarnation || holder.handOut < session.nextHandOut
     })
-    mayWrite = true
     yield* visitInSteps("mqtt.session-restore", unwritten, (write) => write())
     yield* visitInSteps("mqtt.session-restore", willsByOrigin, (will) => registry.wills.resume([will]))
     registry.begin()
@@ -133,12 +130,6 @@ export const restoreSessions = (
       return definiteError({ reason: cause.reason, message, cause })
     })
   )
-
-const rewrite = (session: Session): void => {
-  const { journal } = session.context
-  journal.progressChanged(session)
-  for (const filter of session.subscriptions.keys()) journal.subscriptionChanged(session, filter)
-}
 
 const placeOf = (stored: StoredDelivery, wanted: Array<Wanted>): Wanted | undefined => {
   if (stored.source === notStored) return undefined

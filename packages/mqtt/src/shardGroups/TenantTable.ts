@@ -343,7 +343,7 @@ export class TenantTable {
       const mayWaitForRate = () => !this.isClosed && !this.isDeparting && this.willWaiterCount === 0
       // A quota of subscriptions needs their exact number, so no session may stay dormant.
       const mayDefer = account.quota().subscriptionsMax === undefined
-      const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined)
+      const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined, space.log.ends())
       const { options, clocks } = this
       const { nowMs } = this.clock
       const slow = new SlowSubscribers(options.slowSubscribers)
@@ -401,6 +401,7 @@ export class TenantTable {
       const uncount = Effect.sync(() => context.counters.unreleased.close())
       yield* Effect.onError(restoreSessions(context, registry, opened, this.restoreParked), () => uncount)
       if (this.isClosed) yield* uncount
+      space.log.growth.listen(() => this.isClosed || opened.store.saveIfCheap(space.log))
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs, registry)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {

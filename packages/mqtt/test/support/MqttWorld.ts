@@ -21,6 +21,7 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { type Budget, noBudget, MemoryBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as mqtt from "mqtt-packet"
 import { PacketLimits } from "../../src/codec/PacketLimits.js"
@@ -188,7 +189,7 @@ export class MqttWorld {
           positions: await Effect.runPromise(StreamPositions.open(this.shard("__streams/0"), time)),
           run
         }),
-        groupStore: await Effect.runPromise(GroupStore.open(this.shard("__groups/0"), time)),
+        groupStore: await this.whileWriting(GroupStore.open(this.shard("__groups/0"), time, log.ends())),
         time,
         random: () => 0.5,
         peersOf: peers && (() => peers)
@@ -236,9 +237,21 @@ export class MqttWorld {
     })
     this.serve = this.tenants.beginRestore()
     if (restoreMs !== undefined) time.advance(restoreMs)
-    this.tenant = await Effect.runPromise(Effect.provideService(this.tenants.open("default"), MemoryBudget, budget))
+    this.tenant = await this.whileWriting(Effect.provideService(this.tenants.open("default"), MemoryBudget, budget))
     if (restoreMs === undefined) this.serve()
     for (const [index, shard] of logShards.entries()) shard.slowReads = slow[index] as boolean
+  }
+
+  /** A start waits for its writes if the log has lost records. */
+  private async whileWriting<A, E>(step: Effect.Effect<A, E>): Promise<A> {
+    const fiber = Effect.runFork(step)
+    while (fiber.pollUnsafe() === undefined) {
+      await new Promise((resolve) => setImmediate(resolve))
+      if (fiber.pollUnsafe() !== undefined) break
+      this.time.endTick()
+      for (const shard of this.shards) shard.commit()
+    }
+    return Effect.runPromise(Fiber.join(fiber))
   }
 
   /** Ends ticks, commits and reads until nothing moves any more. */

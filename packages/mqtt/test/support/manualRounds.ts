@@ -25,5 +25,6 @@ export const manualRounds = async (appendBytesMax: number) => {
     const gates = { takeGates: () => ["gate"], openGates() {}, putBackGates() {}, storageFailed() {} }
     return { clientId, header: () => header, ...gates, ...more } as unknown as Session
   }
-  return { appends, begin, session, shard: { append, appendBytesMax: () => appendBytesMax } as unknown as Shard, time, world }
+  const shard = { append, appendBytesMax: () => appendBytesMax, committedOffset: () => 0 } as unknown as Shard
+  return { appends, begin, session, shard, time, world }
 }

@@ -87,6 +87,8 @@ export const shares = {
   crowdedFeed: { short: 0 },
   /** Where the backlogs of feeds are in the log. Without room, a feed also reads the messages between its own. */
   backlogGaps: { usual: 1 / 8, short: 1 / 32 },
+  /** The topics at the end of an MQTT log, after a recovery. Without room, returning clients wait for the count of the backlogs. */
+  tailIndexes: { usual: 1 / 16, short: 0 },
   inflight: { usual: 1 / 4, short: 0 },
   smallInflight: { short: 1 / 4 },
   offlineInflight: { usual: 1 / 8, short: 0 },

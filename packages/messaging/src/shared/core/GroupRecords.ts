@@ -4,20 +4,28 @@
  *
  * | key                        | value, version 2                                                                       |
  * | -------------------------- | -------------------------------------------------------------------------------------- |
- * | name 0 filter              | snapshot: version, generation, count, position of each source, holders, places          |
+ * | name 0 filter              | snapshot: version, generation, count, position of each source, holders, places, [backlog] |
  * | name 0 filter 0 number     | hand-outs since: version, generation, holders, places                                   |
  *
  * holders: count, then of each: string clientId, incarnation.
  * places: count, then of each: source, offset, holder (0: nobody, else its place in holders from 1 on), [number of its hand-out].
+ * backlog: the ranges of the log that the group has yet to read (`backlogCodec`). It is stored only once an upgrade from 0.10.0 is finished.
  *
  * Hand-outs count where their generation is that of the snapshot before them: their numbers begin again with every snapshot.
  * The newest that is said of a place counts.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { getSourceBacklogs, putSourceBacklogs } from "../../log/backlogCodec.js"
+import type { SourceBacklog } from "../../log/BacklogRanges.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "../../subscribers/GroupSnapshot.js"
 
 export type GroupKey = { readonly group: string; readonly number: number | undefined }
+
+export interface StoredSnapshot extends GroupSnapshot {
+  /** By source. Without it, the group reads all of the log from its positions on. */
+  readonly backlog?: ReadonlyArray<SourceBacklog> | undefined
+}
 
 const version = 2
 
@@ -35,11 +43,12 @@ export const readGroupKey = (key: string): GroupKey => {
     : { group: key.slice(0, second), number: Number(key.slice(second + 1)) }
 }
 
-export const encodeSnapshot = (generation: number, snapshot: GroupSnapshot): Buffer => {
+export const encodeSnapshot = (generation: number, snapshot: StoredSnapshot): Buffer => {
   const writer = begin(generation)
   writer.varlong(snapshot.positions.length)
   for (const position of snapshot.positions) writer.varlong(position)
   putPlaces(writer, snapshot.places)
+  if (snapshot.backlog !== undefined) putSourceBacklogs(writer, snapshot.backlog)
   return writer.copy()
 }
 
@@ -50,12 +59,13 @@ export const encodeHandOuts = (generation: number, places: ReadonlyArray<GroupPl
 }
 
 /** undefined where the version is not known. */
-export const decodeSnapshot = (value: Uint8Array): (GroupSnapshot & { readonly generation: number }) | undefined => {
+export const decodeSnapshot = (value: Uint8Array): (StoredSnapshot & { readonly generation: number }) | undefined => {
   const reader = new ByteReader(value)
   if (reader.varlong() !== version) return undefined
   const generation = reader.varlong()
   const positions = Array.from({ length: reader.varlong() }, () => reader.varlong())
-  return { generation, positions, places: getPlaces(reader) }
+  const places = getPlaces(reader)
+  return { generation, positions, places, ...(reader.remaining > 0 && { backlog: getSourceBacklogs(reader) }) }
 }
 
 /** undefined where the version is not known. */

@@ -38,3 +38,7 @@ export const sameAs = (
   keptByText: Iterable<readonly [text: string, kept: Kept]>
 ): readonly [text: string, kept: Kept] | undefined =>
   [...keptByText].find(([, other]) => !other.isResting && other.group === group && other.subscription.filter === filter)
+
+/** The filters whose messages reach a persistent session through its own feed. */
+export const loggedFiltersOf = (keptByFilter: ReadonlyMap<string, Readonly<Kept>>): Array<string> =>
+  [...keptByFilter.values()].flatMap(({ group, subscription: { filter, qos } }) => (group === undefined && qos > 0 ? filter : []))

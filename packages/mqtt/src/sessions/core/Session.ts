@@ -10,6 +10,7 @@
  * - Subscriptions here and in the tenant's space are the same, but for those at rest.
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { sessionBacklogOf } from "@effectmq/messaging/log/FeedBacklog"
 import type { FeedReader } from "@effectmq/messaging/log/LogFeed"
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { LogHolder } from "@effectmq/messaging/log/MessageLog"
@@ -26,7 +27,7 @@ import type {
 import type { ProtocolVersion, Will } from "../../codec/Packets.js"
 import { Delivery, type Gate } from "./outbound/Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
-import { type Kept, requestOf, sameAs, storedOf } from "./KeptSubscription.js"
+import { type Kept, loggedFiltersOf, requestOf, sameAs, storedOf } from "./KeptSubscription.js"
 import { Outbound } from "./outbound/Outbound.js"
 import { bitOfCause, drop } from "./outbound/Outcomes.js"
 import type { DropCounter, QueueLimit, Receiver } from "./outbound/Receiver.js"
@@ -200,6 +201,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   /** Messages may flow: what was not acknowledged is sent again. CONNACK is written before. */
   attach(output: SessionOutput, receiveMaximum: number): void {
+    if (this.context.space.log.hasTailIndex) this.outbound.feed?.narrowTail(loggedFiltersOf(this.subscriptions))
     this.outbound.attach(output, Math.min(receiveMaximum, this.context.options.inflightMax))
     this.context.space.pumpGroups(this.groups ?? [], this)
   }
@@ -505,7 +507,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.moved = false
     const { outbound, nextHandOut, inboundUses, replaysByText, context } = this
     const cancelled = outbound.cancelled?.stored()
-    const backlog = context.journal.storesBacklogs ? outbound.feed?.backlog() : undefined
+    const backlog = context.journal.storesBacklogs
+      ? outbound.feed && sessionBacklogOf(outbound.feed, context.space.log)
+      : undefined
     return {
       ...(cancelled && { cancelled }),
       ...(backlog && { backlog }),

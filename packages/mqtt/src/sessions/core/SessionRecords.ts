@@ -9,14 +9,14 @@
  * | `f` clientId 0 filter    | u8 version, u8 flags (0-1 QoS, 4 no local, 8 retain as published, 16 has identifier, 32 retained to be sent, 64-128 retain handling), [identifier], count, since of each source, [string filter where it was rewritten] |
  * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention, else 0, [count, cancelled offsets of each source, [backlog]]] |
  * | `w` : origin of a will   | u8 version, will, [u8 flags (1 user, 4 external), [string user], [string external]]: it is being published, or will be if the broker ends |
- * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source, [count, backlog end of each source]] |
+ * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source, [count, backlog end of each source, [count, end of each shard of this topic]]] |
  *
  * will: u8 flags (0-1 QoS, 4 retain, 8 expiry, 16 properties), string topic, string payload, delaySeconds, [expirySeconds], [properties].
  * properties: u8 flags (1 format given, 2 format is text, 4 content type, 8 response topic, 16 correlation), [strings in that order], count, pairs of strings.
  * inbound use: packetId, use, u8 received.
  * in-flight: packetId, u8 flags (0-1 QoS, 4 retain, 8 released, 16 identifiers, 32 group), source, offset, [string topic if source is -2], [count, identifiers], [string filter, version 2: handOut].
  * replay: string filter, position, until.
- * backlog: waiting messages, count, and for each source: known end, count, bounds of its ranges, each as the distance from the one before.
+ * backlog: the number of waiting messages, and their ranges (`backlogCodec`).
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
  * Records that were stored before 0.7.1 lack the optional last part of progress and of the checkpoint.
@@ -27,6 +27,7 @@ import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { getSourceBacklogs, putSourceBacklogs } from "@effectmq/messaging/log/backlogCodec"
 import type { Backlog } from "@effectmq/messaging/log/BacklogRanges"
 import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import type { ProtocolVersion, Will } from "../../codec/Packets.js"
@@ -409,22 +410,10 @@ const getDelivery = (reader: ByteReader, layout: number): StoredDelivery => {
 
 const putBacklog = (writer: ByteWriter, { count, sources }: Backlog): void => {
   writer.varlong(count)
-  writer.unsignedVarint(sources.length)
-  for (const { knownEnd, ranges } of sources) {
-    const distances = ranges.map((bound, at) => (at === 0 ? bound : bound - ranges[at - 1]))
-    writer.varlong(knownEnd)
-    putNumbers(writer, distances)
-  }
+  putSourceBacklogs(writer, sources)
 }
 
-const getBacklog = (reader: ByteReader): Backlog => ({
-  count: reader.varlong(),
-  sources: Array.from({ length: reader.unsignedVarint() }, () => {
-    const [knownEnd, ranges] = [reader.varlong(), getNumbers(reader)]
-    for (let at = 1; at < ranges.length; at++) ranges[at] += ranges[at - 1]
-    return { knownEnd, ranges }
-  })
-})
+const getBacklog = (reader: ByteReader): Backlog => ({ count: reader.varlong(), sources: getSourceBacklogs(reader) })
 
 export const encodeProgress = (progress: StoredProgress): Buffer => {
   const writer = begin(progressVersion)
@@ -483,12 +472,14 @@ export const decodeProgress = (value: Uint8Array): StoredProgress => {
 export const encodeCheckpoint = (
   positions: ReadonlyArray<number>,
   released: ReadonlyArray<number> = [],
-  backlogEnds: ReadonlyArray<number> = []
+  backlogEnds: ReadonlyArray<number> = [],
+  shardEnds: ReadonlyArray<number> = []
 ): Buffer => {
   const writer = begin()
   putNumbers(writer, positions)
   if (released.length > 0 || backlogEnds.length > 0) putNumbers(writer, released)
   if (backlogEnds.length > 0) putNumbers(writer, backlogEnds)
+  if (backlogEnds.length > 0 && shardEnds.length > 0) putNumbers(writer, shardEnds)
   return writer.copy()
 }
 
@@ -506,3 +497,6 @@ export const decodeReleased = (checkpoint: Uint8Array): Array<number> => listOf(
 
 /** By source, the offset up to which the backlogs of all sessions are stored. */
 export const decodeBacklogEnds = (checkpoint: Uint8Array): Array<number> => listOf(checkpoint, 2)
+
+/** By shard of `__sessions`, the offset before which the backlogs were written. */
+export const decodeShardEnds = (checkpoint: Uint8Array): Array<number> => listOf(checkpoint, 3)
