@@ -1,5 +1,5 @@
 /**
- * A link sends few frames, and no consumer waits for that. The clock stands still unless a test advances it. See docs/adr/0037.
+ * A link sends few frames, and no consumer waits for that. The clock stands still unless a test advances it.
  */
 import { expect, it } from "vitest"
 import type { ConsumeOptions } from "../src/Queue.js"
@@ -55,15 +55,20 @@ it("reports the deliveries of all consumers in one late frame, which a planned m
     [0, 2],
     [1, 3]
   ])
-  expect(world.sentCount).toBe(0)
-  queue.ack(consumer.take(0))
-  queue.ack(consumer.take(2))
-  queue.ack(other.take(1))
-  queue.ack(other.take(3))
-  await world.settle()
-  expect([world.sentCount, world.server.isBusy]).toEqual([1, true])
+  expect([world.sentCount, world.server.isBusy]).toEqual([0, true])
   await world.settle(50)
-  expect([world.sentCount, world.server.isBusy]).toEqual([2, false])
+  expect([world.sentCount, world.server.isBusy]).toEqual([1, false])
+})
+
+it("reports deliveries in the frame of their acknowledgement, and not again", async () => {
+  const { consumer, fill, queue, world } = await start()
+  await fill(2)
+  queue.ack(consumer.take(0))
+  queue.ack(consumer.take(1))
+  await world.settle()
+  expect([world.sentCount, world.server.isBusy]).toEqual([1, false])
+  await world.settle(50)
+  expect(world.sentCount).toBe(1)
 })
 
 it.each([1, 2])("keeps a consumer with a prefetch of %i supplied for longer than its first credit lasts", async (prefetch) => {

@@ -11,6 +11,7 @@ import type { QueueMessage } from "../../messages/QueueMessage.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { Wire, type WireHandler } from "../Wire.js"
 import type { WritePressure } from "../../scheduling/WritePressure.js"
+import { LateCredits } from "./LateCredits.js"
 import { FanOut, type LinkedPublish, type PublishIds } from "./LinkedPublish.js"
 import type { Call } from "../LinkTypes.js"
 import { type DeliverySession, type LinkedConsumer, LinkedDelivery, type OpenDeliveries } from "./OpenDeliveries.js"
@@ -28,8 +29,6 @@ export interface SessionOwner {
 }
 
 const releaseMs = 250
-/** A planned move waits for the reports of taken deliveries, so this must stay well below its patience. */
-const lateCreditMs = 50
 
 /** What a publish costs beside its bytes while it is under way. */
 export const publishBytes = 128
@@ -39,6 +38,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   readonly consumers = new Map<number, LinkedConsumer>()
   /** Cancelled consumers whose deliveries the queue can still time out. */
   readonly formerConsumers = new Map<number, LinkedConsumer>()
+  readonly lateCredits: LateCredits
   /** The epoch of the server's shard group, if the session is resumable. */
   ownerEpoch: number | undefined
   isGreeted = false
@@ -51,7 +51,6 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   private readonly fanOut = new FanOut()
   private releasedCount = 0
   private isReleaseDue = false
-  private readonly lateCreditors = new Set<{ giveCredit(): void }>()
 
   constructor(
     stream: NodeLink,
@@ -60,6 +59,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     private readonly owner: SessionOwner
   ) {
     this.wire = new Wire(stream, time, this, QueueNotice)
+    this.lateCredits = new LateCredits(time)
   }
 
   publish(handle: number, publish: LinkedPublish): void {
@@ -76,17 +76,6 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     writer.bytes(sourceId === undefined ? ids.bytesOf(publish.number) : Buffer.from(sourceId, "latin1"))
     writer.varlong(handle)
     if (!isCopy) this.wire.writeMessage(message)
-  }
-
-  /** For credit that the queue does not need yet. All consumers of the session share one timer and one frame. */
-  creditLater(consumer: { giveCredit(): void }): void {
-    if (this.lateCreditors.size === 0) this.time.after(lateCreditMs, this.giveLateCredit)
-    this.lateCreditors.add(consumer)
-  }
-
-  private readonly giveLateCredit = (): void => {
-    for (const consumer of this.lateCreditors) consumer.giveCredit()
-    this.lateCreditors.clear()
   }
 
   call(call: Call, answered: Answered): void {

@@ -7,6 +7,7 @@ import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { ConsumeOptions, Consumer, Subscription } from "../../Queue.js"
 import type { QueueMessage } from "../../messages/QueueMessage.js"
 import type { Turns, TurnTaker } from "../../scheduling/Turns.js"
+import type { Creditor } from "./LateCredits.js"
 import type { LinkSession } from "./LinkSession.js"
 import type { LinkedConsumer, DeliveringQueue, LinkedDelivery, OpenDeliveries } from "./OpenDeliveries.js"
 
@@ -22,7 +23,7 @@ export interface RemoteSubscriptionOwner extends DeliveringQueue {
   left(subscription: RemoteSubscription): void
 }
 
-export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker {
+export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker, Creditor {
   position: number | undefined = undefined
   hasTimedOut = false
   private session: LinkSession | undefined
@@ -63,7 +64,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
       if (!answer.isDone && this.isAccepted !== undefined) this.cancelled("deleted")
       else this.accepted(answer.isDone)
     })
-    this.giveCredit()
+    this.giveCredit("now")
   }
 
   /** Continues in a new session. Returns undefined if no owner has given the subscription a rank. */
@@ -119,7 +120,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   whenDrained(callback: () => void): void {
     const { session, takenCount } = this
     if (session === undefined) return this.owner.turns.add({ takeTurn: callback })
-    this.giveCredit()
+    this.giveCredit("now")
     session.call({ is: "drain", consumer: this.number }, () => {
       this.takeTurn()
       const wantsMore = this.takenCount > takenCount && (this.consumer.creditLeft?.() ?? 0) > 0
@@ -139,6 +140,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
 
   settled(delivery: LinkedDelivery): void {
     this.heldCount--
+    if (this.toldCount < this.takenCount) this.session?.lateCredits.give(this)
     if (this.earlierCount > 0) {
       if (delivery.session !== this.session) this.earlierCount--
       this.resume()
@@ -159,7 +161,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.isMarked = false
     while (this.waiting.length > 0 && this.consumer.hasRoom()) this.hand(this.waiting.shift() as LinkedDelivery)
     // Without acknowledgements, the credit is what settles the deliveries.
-    this.giveCredit(!this.options.noAck)
+    this.giveCredit(this.options.noAck ? "now" : "if-needed")
   }
 
   cancel(isLost?: boolean): void {
@@ -194,8 +196,12 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.consumer.deliver(message, delivery.deliveryCount > 0, noAck ? undefined : delivery)
   }
 
+  giveLateCredit(): void {
+    this.giveCredit("at-end-of-tick")
+  }
+
   /** Reports the deliveries that the consumer has taken, and how many more the queue may send. */
-  giveCredit(mayWait = false): void {
+  private giveCredit(when: "now" | "at-end-of-tick" | "if-needed"): void {
     const { session } = this
     if (session === undefined) return
     const share = Math.floor(aheadBytes.all / session.consumers.size)
@@ -208,13 +214,14 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     const bytesLimit = this.takenBytes + bytes
     if (this.takenCount === this.toldCount && countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
     // If the consumer itself limits the count, the queue must hear of each change at once.
-    const hasAmpleCount =
-      count === aheadCountMax ? this.countLimit - this.takenCount >= ampleShare * count : countLimit === this.countLimit
-    if (mayWait && hasAmpleCount && this.bytesLimit - this.takenBytes >= ampleShare * bytes) return session.creditLater(this)
+    const hasAmpleCount = count === aheadCountMax && this.countLimit - this.takenCount >= ampleShare * count
+    const hasAmpleBytes = this.bytesLimit - this.takenBytes >= ampleShare * bytes
+    if (when === "if-needed" && hasAmpleCount && hasAmpleBytes) return session.lateCredits.add(this)
     this.toldCount = this.takenCount
     this.countLimit = countLimit
     this.bytesLimit = bytesLimit
-    const writer = session.wire.begin(QueueOperation.credit)
+    const { wire } = session
+    const writer = when === "at-end-of-tick" ? wire.gather(QueueOperation.credit) : wire.begin(QueueOperation.credit)
     for (const value of [this.number, this.takenCount, countLimit, bytesLimit]) writer.varlong(value)
   }
 }
