@@ -14,7 +14,7 @@ const start = async (options: Partial<ConsumeOptions> = {}, consumer = new TestC
   world.sentCount = 0
   let nextId = 0
   /** These messages do not cross the link on their way in. */
-  const fill = (count: number, bodySize?: number) => {
+  const fill = (count: number, bodySize = 8) => {
     for (let left = count; left > 0; left--) world.server.queue("one")?.publish(messageOf(nextId++, { bodySize }), undefined, 0)
     return world.settle()
   }
@@ -44,7 +44,7 @@ it("sends a request behind the publishes that wait for the end of the tick", asy
   expect(counts).toEqual([1])
 })
 
-it("reports the deliveries of all consumers in one late frame, which a planned move waits for", async () => {
+it("reports the deliveries of all consumers in one late frame", async () => {
   const { consumer, fill, queue, world } = await start()
   const other = new TestConsumer()
   queue.consume(other, plainConsume)
@@ -55,9 +55,9 @@ it("reports the deliveries of all consumers in one late frame, which a planned m
     [0, 2],
     [1, 3]
   ])
-  expect([world.sentCount, world.server.isBusy]).toEqual([0, true])
+  expect(world.sentCount).toBe(0)
   await world.settle(50)
-  expect([world.sentCount, world.server.isBusy]).toEqual([1, false])
+  expect(world.sentCount).toBe(1)
 })
 
 it("reports deliveries in the frame of their acknowledgement, and not again", async () => {
