@@ -20,6 +20,7 @@
  * | emq-received   | of a message that waits: decimal ms since 1970 at which it came        |     |                |
  * | emq-shared     | JSON: per shared group with members in several shard groups, `name/filter`, the shard group that it went to | | |
  * | emq-to         | in the MQTT log: the shard groups that get the message from it; after `!` in a copy that is only for them | | |
+ * | emq-earlier    | in the broker's own logs, repeated: a topic under which the same AMQP message was published before | | |
  *
  * Every other header is the user's own, in the order given, names repeated where the user repeats them. A user's name that reads like
  * one of these, begins with `emq-` or begins with `user.` is stored with `user.` before it, so no user can forge the broker's.
@@ -41,7 +42,8 @@ export const headerName = {
   received: "emq-received",
   external: "emq-external",
   shared: "emq-shared",
-  destinations: "emq-to"
+  destinations: "emq-to",
+  earlierTopic: "emq-earlier"
 } as const
 
 /** In the broker's own logs: before the name of a header as it was published, where the others hold the form for MQTT. */

@@ -111,6 +111,22 @@ export const mqttRouting: Readonly<Record<string, (ends: Ends) => Promise<void>>
     }
   },
 
+  "an AMQP message reaches each client once, although the clients spell its routing key in several ways": async (ends) => {
+    const amqp = await amqpAt(ends)
+    const subscribed = async (filter: string) => {
+      const mqtt = await mqttAt(ends)
+      await mqtt.client.subscribeAsync([filter, "end"], { qos: 1 })
+      return mqtt
+    }
+    const clients = await Promise.all(["#", "x/#", "x/y/z", "x.y/z", "x/y.z", "+/y.z"].map(subscribed))
+    await amqp.publish("x.y.z", "once")
+    await amqp.publish("end", "end")
+    for (const { heard, waitFor } of clients) {
+      await waitFor("end")
+      expect(heard.map(({ payload }) => String(payload))).toEqual(["once", "end"])
+    }
+  },
+
   "an AMQP service replies to an MQTT client": async (ends) => {
     const [amqp, { client, waitFor }] = [await amqpAt(ends), await mqttAt(ends)]
     const queue = await amqp.bound("api.v1.2.ask")

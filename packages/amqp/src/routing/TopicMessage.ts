@@ -19,11 +19,15 @@ const replyTopicHeader = "x-reply-to-topic"
 const responseTopicOf = (key: string, replyTo: string | undefined): string =>
   replyTo?.includes("/") === true && keyOfTopic(replyTo) === key ? replyTo : topicOfKey(key)
 
-/** undefined: its key is no topic that one may publish to. `target` says where publishes to a topic go. */
+/**
+ * Returns undefined if the routing key is no topic that a client may publish to. `target` says where publishes to a topic go, and
+ * `earlierTopics` are the topics of the message's earlier copies.
+ */
 export const toTopicMessage = (
   message: AmqpMessage,
   publisher: string,
-  target: (topic: string) => string | undefined = (topic) => topic
+  target: (topic: string) => string | undefined = (topic) => topic,
+  earlierTopics?: ReadonlyArray<string>
 ): Message | undefined => {
   const named = topicOfKey(message.routingKey)
   if (named === "" || /[+#\u0000]/.test(named) || named.startsWith("$")) return undefined
@@ -43,7 +47,7 @@ export const toTopicMessage = (
     bodyEnd,
     persistent ? 1 : 0,
     false,
-    properties,
+    earlierTopics === undefined ? properties : { ...properties, earlierTopics },
     publishedAtMs,
     expirationMs < 0 ? 0 : publishedAtMs + expirationMs,
     publisher,

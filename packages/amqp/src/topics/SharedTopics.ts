@@ -8,6 +8,7 @@ import { blockedByAcl } from "@effectmq/messaging/delayed/Blocked"
 import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
+import { unreachedRoute } from "@effectmq/messaging/routing/core/Route"
 import type { PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/StreamBinding"
 import { topicsOfKey } from "@effectmq/messaging/routing/core/topicsOfKey"
 import { keyPrefix } from "@effectmq/messaging/topics/core/TopicFilter"
@@ -144,13 +145,16 @@ class Joined implements SharedTopics {
       : undefined
     if (topics === undefined) return this.publish(shared, waits ? publisher : undefined)
     const all = waits ? new Gathering(topics.length, publisher, 0) : undefined
-    return topics.reduce((count, topic) => count + this.publish(toTopicMessage(message, self, () => topic) ?? shared, all), 0)
+    return topics.reduce((count, topic, at) => {
+      const copy = toTopicMessage(message, self, () => topic, at === 0 ? undefined : topics.slice(0, at))
+      return count + this.publish(copy ?? shared, all)
+    }, 0)
   }
 
   /** Returns the number of receivers outside AMQP. */
   private publish(shared: Message, publisher: Publisher | undefined): number {
     this.load.givenCount++
-    const { streams } = this.space.routes.routeWithCrowd(shared.topic)
+    const { streams } = unreachedRoute(shared, this.space.routes.routeWithCrowd(shared.topic))
     const own = streams.filter(({ taker }) => taker === this).length
     return Math.max(0, this.space.publish(shared, publisher && acknowledgerOf(publisher)) - own)
   }

@@ -2,7 +2,7 @@
  * Gives some consecutive messages to every member of a crowd, in steps. Each member gets all of them at once, so that they share one write
  * to its socket.
  */
-import { isForPublisherItself, isLogged } from "../subscribers/Match.js"
+import { isLogged, isWithheld } from "../subscribers/Match.js"
 import type { SlicedWork, Slices } from "../scheduling/Slices.js"
 import type { Message } from "../messages/Message.js"
 import type { LogEntry, Match } from "../subscribers/Subscriber.js"
@@ -52,7 +52,7 @@ export class CrowdPass<Item extends { readonly message: Message }> implements Sl
       for (let at = 0; at < this.items.length; at++) {
         const item = this.items[at]
         const isNewer = epoch !== undefined && epoch > (this.epochsMax[at] ?? epoch)
-        if (!isNewer && !isForPublisherItself(match, item.message)) this.deliver(item, match)
+        if (!isNewer && !isWithheld(match, item.message)) this.deliver(item, match)
       }
       if (match.subscriber.online) break
     }

@@ -10,7 +10,7 @@
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Allowance } from "@effectmq/runtime/memory/Allowance"
-import { isForPublisherItself, isLogged } from "../subscribers/Match.js"
+import { isLogged, isWithheld } from "../subscribers/Match.js"
 import type { Route } from "../routing/core/Route.js"
 import type { Slices } from "../scheduling/Slices.js"
 import type { Message } from "../messages/Message.js"
@@ -75,7 +75,7 @@ export class LiveDeliveries {
     const matches = isForAll ? route.direct : route.live
     if (route.crowd === undefined && (this.sizeBytes === 0 || !this.wouldOvertake(message))) return this.now(message, matches)
     const outsiders = matches.filter(({ subscriber }) => subscriber.crowdKey === undefined)
-    const members = matches.filter((match) => match.subscriber.crowdKey !== undefined && !isForPublisherItself(match, message))
+    const members = matches.filter((match) => match.subscriber.crowdKey !== undefined && !isWithheld(match, message))
     const crowd = route.crowd ?? Crowd.of([], members)
     const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
     const outsiderCount = this.now(message, outsiders)
@@ -136,7 +136,7 @@ export class LiveDeliveries {
     let count = 0
     for (let index = 0; index < matches.length; index++) {
       const match = matches[index] as Match
-      if (isForPublisherItself(match, message)) continue
+      if (isWithheld(match, message)) continue
       count++
       match.subscriber.deliver(message, match)
     }

@@ -4,7 +4,7 @@
  * rest of its backlog as the pass finds it (`CountProgress`), and the pass then does not rest. The pass leaves out the part of the log whose backlogs were stored.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
-import { isForPublisherItself } from "../subscribers/Match.js"
+import { isWithheld } from "../subscribers/Match.js"
 import type { RouteTable } from "../routing/core/RouteTable.js"
 import { isTransfer } from "../routing/Transfer.js"
 import { CrowdPass, deliverIfDue } from "../delivery/CrowdPass.js"
@@ -82,7 +82,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       const receiverCount = logged.length + (crowd?.loggedCount ?? 0)
       if (receiverCount >= deliveriesPerOffset)
         log.counts[entry.source].addSpareOffsets(Math.floor(receiverCount / deliveriesPerOffset))
-      for (const match of logged) if (!isForPublisherItself(match, entry.message)) countFor(entry, match)
+      for (const match of logged) if (!isWithheld(match, entry.message)) countFor(entry, match)
     }
     if (pass === undefined) done(counted)
     else pass.run(log.crowdSlices, () => time.after(restMs, () => count(entries, at, counted, done)))

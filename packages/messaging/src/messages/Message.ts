@@ -22,10 +22,14 @@ export interface MessageProperties {
   readonly userProperties?: ReadonlyArray<readonly [name: string, value: string]> | undefined
   /** All properties as another protocol gave them, where the members above, which are fit for MQTT, lose something. */
   readonly originalHeaders?: ReadonlyArray<RecordHeader> | undefined
+  /** The other spellings of its routing key under which the message was published just before. Clients never see them. See `spellings`. */
+  readonly earlierTopics?: ReadonlyArray<string> | undefined
 }
 
 /** Properties that are still the bytes of the packet that brought them. Most messages are delivered without being decoded. */
 export abstract class EncodedProperties {
+  /** No packet has them. */
+  declare readonly earlierTopics: undefined
   private decoded: MessageProperties | undefined = undefined
   /** Exactly what the decoded properties add to `Message.sizeBytes`, because a copy of a waiting message must have the same size. */
   abstract readonly sizeBytes: number
@@ -55,13 +59,17 @@ const userPropertiesSize = (pairs: ReadonlyArray<readonly [name: string, value: 
 const addHeaderSize = (size: number, { name, value }: RecordHeader): number =>
   size + userPropertyBytes + name.length + (value?.length ?? 0)
 
+const addTopicSize = (size: number, topic: string): number => size + topic.length
+
 const propertiesSize = ({
   contentType,
   responseTopic,
   correlationData,
   userProperties,
-  originalHeaders
+  originalHeaders,
+  earlierTopics
 }: MessageProperties): number =>
+  (earlierTopics?.reduce(addTopicSize, 0) ?? 0) +
   (originalHeaders?.reduce(addHeaderSize, 0) ?? 0) +
   (contentType?.length ?? 0) +
   (responseTopic?.length ?? 0) +
@@ -114,6 +122,10 @@ export class Message {
   get encodedProperties(): EncodedProperties | undefined {
     const { carried } = this
     return carried instanceof EncodedProperties ? carried : undefined
+  }
+
+  get earlierTopics(): ReadonlyArray<string> | undefined {
+    return this.carried?.earlierTopics
   }
 
   /** Decodes nothing. */

@@ -55,6 +55,7 @@ const plainHeaderCount = ({ destinations, retain, shared }: Message): number =>
 const loggedHeaders = (properties: MessageProperties): ReadonlyArray<RecordHeader> => {
   const headers = mqttHeaders(properties)
   for (const { name, value } of properties.originalHeaders ?? noMore) headers.push({ name: originalPrefix + name, value })
+  for (const value of properties.earlierTopics ?? []) headers.push({ name: headerName.earlierTopic, value })
   return headers
 }
 
@@ -236,6 +237,9 @@ export const messageAt = (cursor: RecordCursor, key: string, headers = cursor.he
       case headerName.topic:
         topic = value?.toString("utf8") ?? key
         continue
+      case headerName.earlierTopic:
+        properties.earlierTopics = [...(properties.earlierTopics ?? []), value?.toString("utf8") ?? ""]
+        break
       case headerName.payloadFormat:
         properties.payloadFormat = 1
         break

@@ -19,14 +19,14 @@ import { noDestinations } from "../messages/Destinations.js"
 import type { Message } from "../messages/Message.js"
 import type { Retained } from "../retained/Retained.js"
 import type { Crowd } from "../routing/core/Crowd.js"
-import { receivedRoute, type Route } from "../routing/core/Route.js"
+import { receivedRoute, type Route, unreachedRoute } from "../routing/core/Route.js"
 import type { RouteTable } from "../routing/core/RouteTable.js"
 import { PartialRoute } from "../routing/PartialRoute.js"
 import { type Acknowledger, PendingPublish } from "../routing/Publish.js"
 import { isTransfer } from "../routing/Transfer.js"
 import type { SharedSubscriptions } from "../shared/SharedSubscriptions.js"
 import type { SpacePeers } from "../SpacePeers.js"
-import { isForPublisherItself } from "../subscribers/Match.js"
+import { isWithheld } from "../subscribers/Match.js"
 import { nobody } from "../subscribers/GroupSnapshot.js"
 import type { SharedGroup } from "../subscribers/SharedGroup.js"
 import type { Match } from "../subscribers/Subscriber.js"
@@ -112,7 +112,7 @@ export class PublishPath {
 
   private take(message: Message, known: Route, acknowledger: Acknowledger | undefined, token: number): number {
     const { counters } = this.space
-    const route = known.peers === undefined ? known : known.peers.share(message, known)
+    const route = unreachedRoute(message, known.peers === undefined ? known : known.peers.share(message, known))
     counters.messagesIn++
     counters.bytesIn += message.payloadEnd - message.payloadStart
     if (message.qos === 2 && message.origin !== undefined && acknowledger?.deliverLater !== undefined) {
@@ -163,10 +163,9 @@ export class PublishPath {
   /** A logged message has committed: durable subscribers get it. The log has given it to the crowd of its route already. */
   committed(publish: PendingPublish): void {
     const { logged, groups } = publish.route
-    const { publisher } = publish.message
     for (let index = 0; index < logged.length; index++) {
       const match = logged[index] as Match
-      if (match.noLocal && match.subscriber.clientId === publisher) continue
+      if (isWithheld(match, publish.message)) continue
       match.subscriber.deliverLogged(publish, match)
     }
     for (const group of groups) {
@@ -205,7 +204,7 @@ export class PublishPath {
   /** QoS 2 that a restart may find not to have been received: what is not stored is given to nobody before that is certain. */
   private publishTwoPhased(message: Message, found: Route, acknowledger: Acknowledger, token: number): number {
     const route = this.snapshots.limitRoute(message.topic, found)
-    const liveCount = route.live.filter((match) => !isForPublisherItself(match, message)).length + (route.crowd?.liveCount ?? 0)
+    const liveCount = route.live.filter((match) => !isWithheld(match, message)).length + (route.crowd?.liveCount ?? 0)
     const groups = route.groups.filter((group) => group.feed === undefined || group.qos === 0)
     const counted = liveCount + groups.filter(({ online }) => online).length
     if (liveCount > 0 || groups.length > 0) {
@@ -246,7 +245,7 @@ export class PublishPath {
     let fed: Array<SharedGroup> | undefined
     if (message.qos > 0) {
       for (const match of route.logged) {
-        if (isForPublisherItself(match, message)) continue
+        if (isWithheld(match, message)) continue
         matched++
         logged = true
       }

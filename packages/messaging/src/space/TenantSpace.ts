@@ -29,6 +29,7 @@ import { SpaceCounters } from "../limits/SpaceCounters.js"
 import type { SpacePeers } from "../SpacePeers.js"
 import type { StreamReaders } from "../bound/StreamPartition.js"
 import type { Streams } from "../bound/Streams.js"
+import { isWithheld } from "../subscribers/Match.js"
 import type { LogEntry, Match, Subscriber, Subscription } from "../subscribers/Subscriber.js"
 import type { SubscribeRequest } from "../subscribers/SubscribeRequest.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
@@ -283,7 +284,7 @@ export class TenantSpace implements StreamReaders {
     const { message, source, offset } = entry
     const match = this.routes.route(message.topic).logged.find((match) => match.subscriber === subscriber)
     if (match === undefined || offset < (match.since[source] ?? 0)) return undefined
-    return match.noLocal && message.publisher === subscriber.clientId ? undefined : match
+    return isWithheld(match, message) ? undefined : match
   }
 
   /** Whether a durable subscriber's own subscriptions match the topic. */

@@ -3,7 +3,8 @@
  * writer has appended it.
  */
 import { groupsFor } from "../routing/core/ChosenRoutes.js"
-import { isForPublisherItself } from "../subscribers/Match.js"
+import { isWithheld } from "../subscribers/Match.js"
+import { unreachedRoute } from "../routing/core/Route.js"
 import { emptyRoute, type RouteTable } from "../routing/core/RouteTable.js"
 import type { LogReaders, MessageLog } from "../log/MessageLog.js"
 import type { Message } from "../messages/Message.js"
@@ -21,7 +22,7 @@ interface Space {
 }
 
 const deliver = (entry: LogEntry, match: Match | undefined): void => {
-  if (match !== undefined && !isForPublisherItself(match, entry.message)) deliverIfDue(entry, match)
+  if (match !== undefined && !isWithheld(match, entry.message)) deliverIfDue(entry, match)
 }
 
 export const readersOf = (
@@ -44,7 +45,7 @@ export const readersOf = (
 
     readAgain(entry) {
       const { message, source } = entry
-      const route = routes.routeWithCrowd(message.topic)
+      const route = unreachedRoute(message, routes.routeWithCrowd(message.topic))
       space.peers?.readAgain(entry, route)
       if (message.destinations?.isCopy === true) return
       const { crowd, logged } = isTransfer(message) ? emptyRoute : route
@@ -53,7 +54,7 @@ export const readersOf = (
       for (const group of groupsFor(message, route.groups, space.peers?.nodeId)) group.feed?.offer(entry, group)
     },
 
-    routeOf: ({ message }) => routes.routeWithCrowd(message.topic),
+    routeOf: ({ message }) => unreachedRoute(message, routes.routeWithCrowd(message.topic)),
 
     mustWait: ({ message }, route) => live.hasNoRoomFor(message, route),
 
@@ -62,7 +63,7 @@ export const readersOf = (
       const { message } = entry
       live.deliver(message, route, false)
       for (const match of route.logged) deliver(entry, match)
-      for (const group of route.groups) {
+      for (const group of unreachedRoute(message, route).groups) {
         if (group.feed !== undefined) group.feed.offer(entry, group)
         else dispatchToGroup(group, message)
       }

@@ -2,6 +2,7 @@
  * What the subscriptions of one subscriber come to for a topic.
  */
 import type { Message } from "../messages/Message.js"
+import { wereAllReached } from "../messages/spellings.js"
 import type { Match, MessageGroup, QoS, Subscriber, Subscription } from "./Subscriber.js"
 
 /** Whether QoS 1 and 2 reach the subscriber of such a subscription by way of the log. */
@@ -9,13 +10,15 @@ export const isStored = (subscriber: Subscriber, qos: QoS): boolean => subscribe
 
 export const isLogged = (match: Match): boolean => isStored(match.subscriber, match.qos)
 
-/** Whether the option No Local keeps the message from the subscriber [MQTT-3.8.3-3]. */
-export const isForPublisherItself = (match: Match, message: Message): boolean =>
-  match.noLocal && match.subscriber.clientId === message.publisher
+/** Whether the option No Local keeps the message from the subscriber [MQTT-3.8.3-3], or it has had the message under another topic. */
+export const isWithheld = (match: Match, message: Message): boolean =>
+  (match.noLocal && match.subscriber.clientId === message.publisher) ||
+  (message.earlierTopics !== undefined && wereAllReached(message, match.filters))
 
 /** What one subscription alone comes to. */
 export const matchOf = (subscriber: Subscriber, subscription: Subscription, group: MessageGroup | undefined): Match => ({
   subscriber,
+  filters: subscription.filter,
   qos: subscription.qos,
   noLocal: subscription.noLocal,
   retainAsPublished: subscription.retainAsPublished,
@@ -28,6 +31,7 @@ export const matchOf = (subscriber: Subscriber, subscription: Subscription, grou
 /** The same with one more subscription of the subscriber. */
 export const mergeMatch = (match: Match, subscription: Subscription): Match => ({
   subscriber: match.subscriber,
+  filters: [subscription.filter].concat(match.filters),
   qos: Math.max(match.qos, subscription.qos) as QoS,
   // Every one of them has to forbid the publisher's own messages, else one of them wants it.
   noLocal: match.noLocal && subscription.noLocal,

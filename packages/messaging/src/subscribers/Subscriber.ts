@@ -40,6 +40,8 @@ export interface MessageGroup {
 /** What routing found for one subscriber and topic: its overlapping subscriptions made one [MQTT-3.3.4-2]. */
 export interface Match {
   readonly subscriber: Subscriber
+  /** Those of the subscriptions. A single one is not in a list, which saves memory. */
+  readonly filters: string | ReadonlyArray<string>
   /** The highest granted QoS of the overlapping subscriptions. */
   readonly qos: QoS
   readonly noLocal: boolean

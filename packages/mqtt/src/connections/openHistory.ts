@@ -27,7 +27,16 @@ export const openHistory = (
   const { permissions, tenant } = machine.admission as Admission
   const { filter, from, noLocal, qos, sinceMs, subscriptionId, text } = subscription
   const subscriptionIds = subscriptionId === undefined ? undefined : [subscriptionId]
-  const match = { subscriber: session, qos, noLocal, retainAsPublished: false, subscriptionIds, since: [], group: undefined }
+  const match = {
+    subscriber: session,
+    filters: filter,
+    qos,
+    noLocal,
+    retainAsPublished: false,
+    subscriptionIds,
+    since: [],
+    group: undefined
+  }
   let isStarted = false
   const request: ReplayRequest = {
     filter,

@@ -118,6 +118,7 @@ export const restoreParked =
         const { group, qos, retain: retainAsPublished, subscriptionIds } = waiting
         const match = {
           subscriber: session,
+          filters: [],
           qos,
           noLocal: false,
           retainAsPublished,

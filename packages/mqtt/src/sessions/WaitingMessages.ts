@@ -6,7 +6,7 @@
  */
 import type { Message } from "@effectmq/messaging/messages/Message"
 import { isTransfer } from "@effectmq/messaging/routing/Transfer"
-import { isForPublisherItself, isLogged } from "@effectmq/messaging/subscribers/Match"
+import { isLogged, isWithheld } from "@effectmq/messaging/subscribers/Match"
 import type { LogEntry, Match } from "@effectmq/messaging/subscribers/Subscriber"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
@@ -131,7 +131,7 @@ export class WaitingMessages {
     if (offset < this.positionOf(source) || outbound.cancelled?.has(source, offset) === true) return undefined
     if (message.destinations?.isCopy === true || isTransfer(message) || message.isExpired(context.nowMs())) return undefined
     const match = this.matchOf(message.topic)
-    if (match === undefined || offset < (match.since[source] ?? 0) || isForPublisherItself(match, message)) return undefined
+    if (match === undefined || offset < (match.since[source] ?? 0) || isWithheld(match, message)) return undefined
     return summaryOf(`${source}-${offset}`, message, Math.min(message.qos, match.qos), false)
   }
 

@@ -4,6 +4,8 @@
  */
 import { topicHash } from "../../topics/core/topicHash.js"
 import type { Message } from "../../messages/Message.js"
+import { wasReached } from "../../messages/spellings.js"
+import { nameOfKey } from "../../routing/Transfer.js"
 import type { SharedGroup, SharedStrategy } from "../../subscribers/SharedGroup.js"
 import type { Forwarder } from "./Forwarder.js"
 
@@ -79,6 +81,8 @@ export class SharedChoice {
 
   /** Returns an index of `remote`, or `ownMembers`. */
   choose(message: Message, own: SharedGroup | undefined): number {
+    // No member will get this copy, so it must not use up a turn.
+    if (message.earlierTopics !== undefined && wasReached(message, nameOfKey(this.key).filter)) return ownMembers
     const strategy = this.space.sharedStrategy
     let ownWeight = own === undefined ? 0 : own.onlineCount
     let weights = strategy === "local" && ownWeight + this.near.total > 0 ? this.near : this.connected

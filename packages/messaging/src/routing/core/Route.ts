@@ -4,6 +4,7 @@
  */
 import type { Destinations } from "../../messages/Destinations.js"
 import type { Message } from "../../messages/Message.js"
+import { unreached } from "../../messages/spellings.js"
 import type { SharedGroup } from "../../subscribers/SharedGroup.js"
 import type { LogEntry, Match, OpenPublish } from "../../subscribers/Subscriber.js"
 import type { Crowd } from "./Crowd.js"
@@ -59,3 +60,9 @@ export const receivedRoute = (route: Route): Route =>
     peers: undefined,
     isReceived: true
   })
+
+/** The route without the shared subscriptions and bindings that have had the message under another topic. `isWithheld` decides for subscribers. */
+export const unreachedRoute = (message: Message, route: Route): Route =>
+  message.earlierTopics === undefined
+    ? route
+    : { ...route, groups: unreached(message, route.groups), streams: unreached(message, route.streams), received: undefined }
