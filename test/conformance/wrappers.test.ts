@@ -49,6 +49,7 @@ const engineMembers: Record<OptionalKey<ShardEngineService>, unknown> = {
   definitions: {},
   finishStartChecks: Effect.void,
   hasTier: true,
+  hasTierLeftovers: uncalled,
   isShared: false,
   keys: {},
   mergeBacklog: uncalled,

@@ -11,7 +11,6 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { renameDurably } from "../backup/DurableNames.js"
-import { StartError } from "../lifecycle/StartError.js"
 import type { Retirement } from "../processes/OtherProcesses.js"
 import { type ProcessPart, processesIn, processFolder, retiredFolder } from "../processes/ProcessPart.js"
 
@@ -41,7 +40,7 @@ export const runUntilRetired = <E>(
   settings: Settings,
   index: number,
   serve: (retirement: Retirement) => Effect.Effect<never, E>
-): Effect.Effect<void, E | StartError> =>
+): Effect.Effect<void, E> =>
   Effect.gen(function* () {
     const dataDir = settings["data.dir"]
     const retirement = { index, isEmpty: yield* Deferred.make<void>(), hasLeft: yield* Deferred.make<void>() }
@@ -51,10 +50,14 @@ export const runUntilRetired = <E>(
     yield* Effect.gen(function* () {
       const folder = join(dataDir, processFolder(index))
       yield* deleteRetiredFolder(dataDir)
-      yield* Effect.mapError(
-        renameDurably(folder, join(dataDir, retiredFolder)),
-        (cause) => new StartError({ message: `${folder} holds no data any more, but cannot be removed: ${cause.message}`, cause })
-      )
+      // The folder may be a mount point. If the process ended, the supervisor would start it again and again.
+      yield* Effect.catch(renameDurably(folder, join(dataDir, retiredFolder)), ({ message }) => {
+        const advice = "Stop the node, remove that folder, and start the node again"
+        return Effect.andThen(
+          Effect.logError(`${folder} holds no data any more, but cannot be removed: ${message}. ${advice}`),
+          Effect.never
+        )
+      })
       yield* deleteRetiredFolder(dataDir)
       yield* Effect.logInfo(`process ${index} has retired, and this node now has ${index - 1}`)
     }).pipe(Effect.provide(Log.layer({ level: settings["log.level"], format: settings["log.format"] })))
