@@ -96,6 +96,8 @@ const measureAll = async (run: Run, count: number, counted: () => Cost): Promise
   const publishers = await paced(async (index) => {
     const publisher = await open(`publisher-${index}`, index)
     await publish(publisher, `warm/${index}`, true)
+    // Every process learns a group's first filters of a shape.
+    await subscribe(publisher, `devices/publisher-${index}/commands`)
     return publisher
   })
 

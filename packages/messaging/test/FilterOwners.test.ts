@@ -5,7 +5,7 @@ import { newestLevel, previousLevel } from "@effectmq/schemas/metadata/Compatibi
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { PeerTable } from "../src/cluster/core/PeerTable.js"
 import { announcedPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
-import { watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
+import { type FilterOwners, watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
 import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
 import { OwnerLayout, slotOf } from "../src/cluster/owners/OwnerLayout.js"
 import { OwnerLink } from "../src/cluster/owners/OwnerLink.js"
@@ -46,6 +46,7 @@ const withFleets = async (isDurable = false) => {
 
 /** The number of groups to which node 1 forwards the topic. */
 const receiverCount = (topic: string) => cluster.space(1).routes.routeWithCrowd(topic).peers?.count ?? 0
+const ownersOfNode1 = () => (cluster.space(1).peers as TenantPeers)["peers"].owners as FilterOwners
 const logged = (nodeId: number) =>
   cluster
     .space(nodeId)
@@ -158,10 +159,10 @@ it("an owner that has restarted confirms nothing while a watcher may rely on its
   const topic = topicOwnedBy(4)
   await watch(topic)
   // Node 1 keeps its answers, as if it had not noticed the end of the link.
-  const { owners } = (cluster.space(1).peers as TenantPeers)["peers"]
+  const owners = ownersOfNode1()
   const stale = owners.linkFor(topic) as OwnerLink
   vi.spyOn(stale, "onClose").mockImplementation(() => {})
-  vi.spyOn(owners as never, "called").mockReturnValue({ onFrame: () => {}, onClose: () => {} } as never)
+  vi.spyOn(owners, "called").mockReturnValue({ onFrame: () => {}, onClose: () => {} })
   await cluster.stop(4)
   await cluster.start(4)
   expect(receiverCount(topic)).toBe(0)
@@ -234,7 +235,7 @@ it("a watch ends when no route has needed it for a period", async () => {
   await withFleets()
   const topic = topicOwnedBy(4)
   await watch(topic)
-  const link = (cluster.space(1).peers as TenantPeers)["peers"].owners.linkFor(topic) as OwnerLink
+  const link = ownersOfNode1().linkFor(topic) as OwnerLink
   for (const _ of [1, 2, 3]) {
     link.expire()
     expect(receiverCount(topic)).toBe(0)
