@@ -11,4 +11,6 @@ it("six nodes write at most 1.5 times the bytes of three for a connect, a subscr
     expect(three[name].bytes, name).toBeGreaterThan(20)
     expect(six[name].bytes, name).toBeLessThanOrEqual(1.5 * three[name].bytes)
   }
+  // A subscription asks its filter's owner and the owner of its retained messages, which asks its two replicas.
+  expect(six.subscribe.messages).toBeLessThan(8.5)
 })

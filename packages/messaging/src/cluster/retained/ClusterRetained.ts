@@ -14,7 +14,7 @@ import type { Message } from "../../messages/Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { RetainedOwners, RetainedWritten } from "../../SpacePeers.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
-import { hasWildcard } from "../../topics/core/TopicFilter.js"
+import { hasWildcard, isNodeFigure } from "../../topics/core/TopicFilter.js"
 import { shapeHashOf } from "../owners/shapeOf.js"
 import type { PeerGroups } from "../PeerGroups.js"
 import type { PeerGroupsParts } from "../PeerGroupsParts.js"
@@ -413,7 +413,8 @@ export class ClusterRetained {
       },
       noteDropped: (message, error) => this.noteDropped(tenant, message, error),
       noteLive: (message) => {
-        liveAtTick = liveAtTickByShape[shapeHashOf(message.topic) % shapeBuckets] = this.ticks
+        // A node's own figures have no owner to reach.
+        if (!isNodeFigure(message.topic)) liveAtTick = liveAtTickByShape[shapeHashOf(message.topic) % shapeBuckets] = this.ticks
         readers.noteLive(name, message)
       },
       find: (filter, position = 0) => new MergedCursor(host, name, filter, position, { mark: readers.mark, atMs: time.nowMs() })
