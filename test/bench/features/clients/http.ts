@@ -6,7 +6,8 @@ import { Agent, createServer, request as send } from "node:http"
 import { buffer } from "node:stream/consumers"
 import { freePort } from "../../processes.mjs"
 
-const agent = new Agent({ keepAlive: true })
+/** It closes an idle connection well before the server does, so that no request meets a connection that is just being closed. */
+const agent = new Agent({ keepAlive: true, timeout: 2000 })
 const headers = { "content-type": "application/json" }
 
 /** Sends `body` as JSON. It fails unless the answer's status is one of success. */
