@@ -70,7 +70,8 @@ const others = {
   "s3-requests": async () => (await import("./storage/requests.mjs")).benchRequests,
   scale: async () => (await import("./scale/main.mjs")).benchScale,
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
-  storage: async () => (await import("./storage/main.mjs")).benchStorage
+  storage: async () => (await import("./storage/main.mjs")).benchStorage,
+  threads: async () => (await import("./threads.mjs")).benchThreads
 }
 /** Options that only some benchmarks implement. The other benchmarks refuse them. */
 const benchmarksByOption = {

@@ -6,12 +6,14 @@
  * - `cluster`: a node that has joined another one, and has no vote and no data.
  * - `spread`: three nodes, of which each new client gets the next.
  * - `processes`: one node with `--processes 3`.
+ * - `threads`: all sockets are in threads. This also applies to the suites of Kafka and AMQP that start their server here.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Log from "@effectmq/metrics/Log"
+import { SocketThreadOptions } from "@effectmq/network/threads/SocketThreads"
 import { NodeState } from "@effectmq/admin/NodeState"
 import * as Server from "@effectmq/server/Server"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
@@ -99,6 +101,11 @@ const startsByShape: Readonly<Record<string, typeof startBroker>> = {
     startProcess({ "cluster.rpc.port": await freePort(), "cluster.nodeTimeoutSeconds": 20, ...settings }, ["--processes", "3"])
 }
 
+const threads = Layer.succeed(
+  SocketThreadOptions,
+  process.env.EFFECTMQ_TEST_BROKER === "threads" ? { countMax: 2, isForced: () => true } : { countMax: 0 }
+)
+
 export const startInProcess = async (settings: Settings, onLog?: (line: string) => void, replaced?: Server.Replaced) => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-conformance-"))
   const all: Settings = {
@@ -120,7 +127,7 @@ export const startInProcess = async (settings: Settings, onLog?: (line: string) 
     const serverSettings = ServerSettings.make(resolved)
     const level = serverSettings.live.map((now) => now["log.level"])
     const log = Log.layer({ level, format: "json", ...(onLog === undefined ? {} : { write: onLog }) })
-    const build = Layer.buildWithScope(Server.layer(serverSettings, replaced), scope)
+    const build = Layer.buildWithScope(Layer.provide(Server.layer(serverSettings, replaced), threads), scope)
     const context = await Effect.runPromise(Effect.provide(build, log))
     const { listeners } = Context.get(context, NodeState)
     const portOf = (name: string): number => listeners.find((listener) => listener.name === name)?.port ?? 0

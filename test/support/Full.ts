@@ -112,6 +112,7 @@ export const extended = [
   "test/conformance/registry.test.ts",
   "test/conformance/schemas.test.ts",
   "test/conformance/sinks.test.ts",
+  "test/conformance/throughThreads.test.ts",
   "test/conformance/tier.test.ts",
   "test/conformance/tlsResumption.test.ts",
   "test/conformance/tracing.test.ts",

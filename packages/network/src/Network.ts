@@ -11,6 +11,7 @@ import type { ConnectionLimits } from "./ConnectionLimits.js"
 import { type BoundListener, listen } from "./listeners/Listener.js"
 import { ListenError, listenPlace } from "./listeners/ListenError.js"
 import type { AnyListenOptions, ListenOptions, QuicListenOptions } from "./listeners/ListenOptions.js"
+import * as SocketThreads from "./threads/SocketThreads.js"
 
 export interface NetworkService {
   /** Listens until the scope closes; then takes no more connections, tells the handlers and waits for them, see `Listener`. */
@@ -43,4 +44,4 @@ export const layer: Layer.Layer<Network, never, ConnectionLimits | Meters> = Lay
       Effect.updateContext(listen(options, acceptor), (scope: Context.Context<Scope>) => Context.merge(context, scope))
     return { listen: listenAny, listenQuic: listenAny }
   })
-)
+).pipe(Layer.provide(SocketThreads.layer))

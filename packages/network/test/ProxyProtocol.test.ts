@@ -13,6 +13,7 @@ import { WebSocket } from "ws"
 import { fixture, tcpClient } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
 import { echo, makePeers } from "./support/Peer.js"
+import { threadsIfAsked } from "./support/Threads.js"
 import { until } from "./support/until.js"
 
 const at = { host: "127.0.0.1", port: 0, drainTimeoutMs: 50 }
@@ -25,7 +26,10 @@ const live = (name: string, body: Effect.Effect<void, unknown, Scope | Connectio
   it.live(name, () =>
     Effect.provide(
       body,
-      Layer.provideMerge(ConnectionLimits.layer({ connectionsMax: 100, connectionsPerAddressMax: 1 }), layerMemory)
+      threadsIfAsked.pipe(
+        Layer.provideMerge(ConnectionLimits.layer({ connectionsMax: 100, connectionsPerAddressMax: 1 })),
+        Layer.provideMerge(layerMemory)
+      )
     )
   )
 

@@ -11,6 +11,7 @@ import { type Issued, makeAuthorities } from "./support/Authority.js"
 import { tcpClient, tlsClient } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
 import { echo, makePeers } from "./support/Peer.js"
+import { threadsIfAsked } from "./support/Threads.js"
 import { until } from "./support/until.js"
 
 const { authority, issue, remove, revocationList, write } = makeAuthorities()
@@ -22,7 +23,7 @@ const clients = { meter: issue("/CN=meter", issuing), pump: issue("/CN=pump", is
 const pemOf = (...all: ReadonlyArray<Issued>) => all.map(({ cert }) => cert).join("")
 const [ofRoot, ofIssuing, ofOther] = [root, issuing, other].map((one) => revocationList(one))
 const at = { host: "127.0.0.1", port: 0, drainTimeoutMs: 50 }
-const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
+const services = Layer.provideMerge(threadsIfAsked, Layer.provideMerge(ConnectionLimits.layer(), layerMemory))
 
 const start = (authorities: string, lists: string) =>
   Effect.gen(function* () {

@@ -15,10 +15,11 @@ import { type ConnectionOptions, connect, type TLSSocket } from "node:tls"
 import { fixture, fixturePath, tcpClient, tlsClient, webSocketClient } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
 import { echo, makePeers } from "./support/Peer.js"
+import { threadsIfAsked } from "./support/Threads.js"
 import { until } from "./support/until.js"
 
 const at = { host: "127.0.0.1", port: 0, drainTimeoutMs: 50 }
-const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
+const services = Layer.provideMerge(threadsIfAsked, Layer.provideMerge(ConnectionLimits.layer(), layerMemory))
 
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
   it.live(name, () => Effect.provide(body, services))
@@ -31,9 +32,15 @@ const start = (tls: Partial<TlsOptions>, kind: "tls" | "wss" = "tls", options: {
   Effect.gen(function* () {
     const { acceptor, peers } = makePeers(echo)
     const listener = yield* listen({ kind, ...at, ...options, tls: { ...serverTls, ...tls } }, acceptor)
-    const refused = (reason: string) =>
-      Effect.map(Meters, (meters) => meters.snapshot().get(`effectmq_connections_refused_total{reason="${reason}"}`) ?? 0)
-    return { peers, listener, port: listener.port, refused }
+    const meters = yield* Meters
+    const countOf = (reason: string) => meters.snapshot().get(`effectmq_connections_refused_total{reason="${reason}"}`) ?? 0
+    /** A client may see its refusal before a socket thread has reported it. */
+    const refused = (reason: string, countMin = 0) =>
+      Effect.map(
+        until("refused", () => countOf(reason) >= countMin),
+        () => countOf(reason)
+      )
+    return { peers, listener, port: listener.port, countOf, refused }
   })
 
 const tls = (port: number, options: ConnectionOptions = {}) => Effect.tryPromise(() => tlsClient(port, options))
@@ -86,7 +93,7 @@ describe("client certificates", () => {
         const { peers, port, refused } = yield* start({ ...authorities, clientCertificate: "required" })
         const client = yield* Effect.result(tls(port, options))
         if (client._tag === "Success") yield* until("closed", () => client.success.closed())
-        expect(yield* refused("client-certificate")).toBe(1)
+        expect(yield* refused("client-certificate", 1)).toBe(1)
         expect(peers.length).toBe(0)
       })
     )
@@ -103,7 +110,7 @@ describe("client certificates", () => {
       expect(peers[1]?.connection.peerCertificate?.commonName).toBe("sensor-1")
       const client = yield* Effect.result(tls(port, strangeClient))
       if (client._tag === "Success") yield* until("closed", () => client.success.closed())
-      expect(yield* refused("client-certificate")).toBe(1)
+      expect(yield* refused("client-certificate", 1)).toBe(1)
     })
   )
 
@@ -129,7 +136,7 @@ describe("client certificates", () => {
         const client = yield* Effect.result(tls(port, { ...identity, ...(session === undefined ? {} : { session }) }))
         if (client._tag === "Success") yield* until("closed", () => client.success.closed())
       }
-      expect(yield* refused("client-certificate")).toBe(2)
+      expect(yield* refused("client-certificate", 2)).toBe(2)
       expect(peers.length).toBe(1)
       socket.destroy()
     })
@@ -157,7 +164,7 @@ describe("handshakes", () => {
       yield* until("closed", () => plain.closed())
       expect((yield* Effect.result(tls(port, { maxVersion: "TLSv1.2" })))._tag).toBe("Failure")
       yield* until("counted", () => peers.length === 0)
-      expect(yield* refused("tls-handshake")).toBe(2)
+      expect(yield* refused("tls-handshake", 2)).toBe(2)
       const client = yield* tls(port)
       client.write(Buffer.from("hello"))
       yield* until("echo", () => client.received().toString() === "hello")
@@ -167,10 +174,11 @@ describe("handshakes", () => {
   live(
     "that take too long are ended",
     Effect.gen(function* () {
-      const { port, refused } = yield* start({}, "tls", { handshakeTimeoutMs: 10 })
+      const { port, countOf } = yield* start({}, "tls", { handshakeTimeoutMs: 10 })
       const silent = yield* Effect.promise(() => tcpClient(port))
       yield* until("closed", () => silent.closed())
-      expect((yield* refused("handshake-timeout")) + (yield* refused("tls-handshake"))).toBe(1)
+      yield* until("counted", () => countOf("handshake-timeout") + countOf("tls-handshake") > 0)
+      expect(countOf("handshake-timeout") + countOf("tls-handshake")).toBe(1)
     })
   )
 })

@@ -17,8 +17,9 @@ import { describeCertificate } from "../src/listeners/tls/TlsStage.js"
 import { fixture } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
 import { echo, makePeers } from "./support/Peer.js"
+import { threadsIfAsked } from "./support/Threads.js"
 
-const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
+const services = Layer.provideMerge(threadsIfAsked, Layer.provideMerge(ConnectionLimits.layer(), layerMemory))
 const noonMs = 20_000.5 * ticketSeedLifeMs
 
 const identityOf = (name: string) => ({ cert: fixture(`${name}.pem`), key: fixture(`${name}.key.pem`) })
@@ -181,7 +182,7 @@ describe("ticket seeds", () => {
     const key = createPrivateKey(fixture("server.key.pem"))
       .export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "right" })
       .toString()
-    const keysWith = (passphrase: string) => resumptionOptions(seed, { key, passphrase }, serverTls).ticketKeys
+    const keysWith = (passphrase: string) => resumptionOptions(seed, { key, passphrase }, {}).ticketKeys
     expect(keysWith("right")).toEqual(keysWith("right"))
     expect(keysWith("guessed")).not.toEqual(keysWith("right"))
   })

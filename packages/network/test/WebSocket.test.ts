@@ -10,9 +10,10 @@ import type { Scope } from "effect/Scope"
 import { request } from "node:http"
 import { tcpClient, webSocketClient } from "./support/Clients.js"
 import { echo, makePeers } from "./support/Peer.js"
+import { threadsIfAsked } from "./support/Threads.js"
 import { until } from "./support/until.js"
 
-const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
+const services = Layer.provideMerge(threadsIfAsked, Layer.provideMerge(ConnectionLimits.layer(), layerMemory))
 
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
   it.live(name, () => Effect.provide(body, services))
@@ -21,8 +22,14 @@ const start = (ws: Partial<WebSocketOptions> = {}, options: { readonly handshake
   Effect.gen(function* () {
     const { acceptor, peers } = makePeers(echo)
     const listener = yield* listen({ kind: "ws", host: "127.0.0.1", port: 0, drainTimeoutMs: 50, ...options, ws }, acceptor)
-    const refused = (reason: string) =>
-      Effect.map(Meters, (meters) => meters.snapshot().get(`effectmq_connections_refused_total{reason="${reason}"}`) ?? 0)
+    const meters = yield* Meters
+    const countOf = (reason: string) => meters.snapshot().get(`effectmq_connections_refused_total{reason="${reason}"}`) ?? 0
+    /** A client may see its refusal before a socket thread has reported it. */
+    const refused = (reason: string, countMin = 0) =>
+      Effect.map(
+        until("refused", () => countOf(reason) >= countMin),
+        () => countOf(reason)
+      )
     return { peers, port: listener.port, url: `ws://127.0.0.1:${listener.port}`, refused }
   })
 
@@ -148,7 +155,7 @@ describe("requests", () => {
       for (const path of ["", "/", "/mqtt/"]) expect((yield* open(`${url}${path}`)).socket.protocol).toBe("mqtt")
       expect((yield* Effect.result(open(`${url}/mqtt`, ["other"])))._tag).toBe("Failure")
       expect((yield* Effect.result(open(`${url}/mqtt`, [])))._tag).toBe("Failure")
-      expect(yield* refused("websocket-request")).toBe(2)
+      expect(yield* refused("websocket-request", 2)).toBe(2)
     })
   )
 
@@ -180,7 +187,7 @@ describe("requests", () => {
         client.write(Buffer.from(text, "latin1"))
         yield* until("closed", () => client.closed())
       }
-      expect(yield* refused("websocket-request")).toBe(4)
+      expect(yield* refused("websocket-request", 4)).toBe(4)
     })
   )
 
@@ -191,7 +198,7 @@ describe("requests", () => {
       const client = yield* Effect.promise(() => tcpClient(port))
       client.write(Buffer.from("GET /mqtt HTTP/1.1\r\n"))
       yield* until("closed", () => client.closed())
-      expect(yield* refused("handshake-timeout")).toBe(1)
+      expect(yield* refused("handshake-timeout", 1)).toBe(1)
     })
   )
 })

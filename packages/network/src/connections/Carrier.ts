@@ -4,6 +4,8 @@
  * The rest, gathering and bounding output, deadlines, closing, is the same class for all (`StreamConnection`), so that the hot
  * fields have one hidden class whatever carries the bytes.
  */
+import type { Budget } from "@effectmq/runtime/memory/MemoryBudget"
+import type { CloseReason, PeerCertificate, TransportKind } from "./Connection.js"
 
 export interface PeerAddress {
   readonly remoteAddress: string
@@ -12,7 +14,7 @@ export interface PeerAddress {
   readonly localAddress?: string | undefined
 }
 
-/** `C` is the class of the connections, which is `StreamConnection`. */
+/** `C` is the class of the connections, which is `StreamConnection` on the main thread. */
 export interface Carrier<C> {
   /**
    * Hands bytes over. True when they were taken at once and their memory is free again; else `connection.onSent()` follows exactly
@@ -32,6 +34,33 @@ export interface Carrier<C> {
   systemSocket?(connection: C): object
   /** The input that the carrier has read for a paused connection, and still holds. */
   unreadBytes?(connection: C): number
+  /** The output that the carrier has taken, and still holds in the process. */
+  unsentBytes?(connection: C): number
   pauseReading(connection: C): void
   resumeReading(connection: C): void
+}
+
+/** The members of a connection that the carriers of sockets use. A socket thread implements them too. */
+export interface CarriedConnection {
+  readonly socket: unknown
+  readonly home: { readonly memoryBudget: Budget; hasTurn(connection: CarriedConnection): boolean }
+  readonly transport: TransportKind
+  readonly remoteAddress: string
+  readonly pauseBits: number
+  sentCallback: ((error?: Error | null) => void) | undefined
+  /** The former carrier must not call the connection again. The new one takes over its pause and its pending write. */
+  changeCarrier(carrier: Carrier<CarriedConnection>, socket: unknown): void
+  pause(reason: number): void
+  resume(reason: number): void
+  absorb?(shared: Buffer, length: number): boolean
+  onReceived(chunk: Buffer): void
+  onSent(): void
+  onEnded(): void
+  onFailed(reason: CloseReason): void
+  onClosed(): void
+}
+
+/** Creates the connection for a socket that has passed all gates. */
+export interface CarrierHome<C> {
+  accept(carrier: Carrier<C>, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): C
 }

@@ -23,6 +23,7 @@ interface BudgetedConnection extends HeldBack {
   readonly receivedBytes: number
   readonly carrier: {
     unreadBytes?(connection: BudgetedConnection): number
+    unsentBytes?(connection: BudgetedConnection): number
     systemSocket?(connection: BudgetedConnection): object
   }
   bufferedBytes(): number
@@ -206,7 +207,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
     const requestBytes = isSlowed ? (connection.handler.transactionBytes?.() ?? 0) : accountBytes
     const systemBytes = connection.saturated ? (this.node.clients.sockets?.outputBytesMax ?? 0) : 0
-    return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
+    const outputBytes = connection.bufferedBytes() + (connection.carrier.unsentBytes?.(connection) ?? 0)
+    return requestBytes + outputBytes + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
   }
 
   /** The input that waits in the system and in the carrier. */

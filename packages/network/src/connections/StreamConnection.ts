@@ -73,9 +73,9 @@ export class StreamConnection extends ConnectionOutput implements Connection {
   private closeReason: CloseReason | undefined = undefined
 
   constructor(
-    readonly carrier: Carrier<StreamConnection>,
+    public carrier: Carrier<StreamConnection>,
     /** What the carrier works on. */
-    readonly socket: unknown,
+    public socket: unknown,
     readonly home: ConnectionHost,
     peer: PeerAddress,
     peerCertificate: PeerCertificate | undefined
@@ -98,6 +98,11 @@ export class StreamConnection extends ConnectionOutput implements Connection {
 
   get budget(): StreamBudget {
     return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryPools, this.home.memoryBudget))
+  }
+
+  changeCarrier(carrier: Carrier<StreamConnection>, socket: unknown): void {
+    this.carrier = carrier
+    this.socket = socket
   }
 
   established(): void {

@@ -15,8 +15,8 @@ const queuedMsMax = 60_000
 
 const arrivalOf = Symbol("arrival")
 
-/** A TCP socket, or the stream of a QUIC connection. */
-type ClientSocket = Duplex & Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">
+/** A TCP socket, the stream of a QUIC connection, or the stand-in for a socket in another thread. */
+type ClientSocket = Duplex & { readonly [Name in keyof PeerAddress]?: PeerAddress[Name] | undefined }
 
 interface ArrivedSocket extends Duplex {
   [arrivalOf]?: Arrival
@@ -45,6 +45,9 @@ export class Arrival implements PeerAddress {
   ) {}
 }
 
+/** One gate on a socket's way to the protocol: goes on by calling the next one, or ends the socket. */
+export type Stage = (socket: Socket, arrival: Arrival) => void
+
 function onSocketClosed(this: ArrivedSocket): void {
   const arrival = this[arrivalOf]
   if (arrival !== undefined) arrival.gate.leave(arrival)
@@ -66,7 +69,7 @@ export class AcceptGate {
 
   constructor(
     private readonly admission: Admission,
-    private readonly refusals: RefusalLog,
+    private readonly refusals: Pick<RefusalLog, "refused">,
     private readonly handshakeTimeoutMs: number,
     private readonly nowMs: () => number,
     private readonly handshakesMax: number
@@ -96,10 +99,22 @@ export class AcceptGate {
       this.releasePlaces(address)
       throw error
     }
+    this.waitPlaced(socket, address)
+    return socket
+  }
+
+  /** `wait` for a socket whose places the caller has taken. They are released when the socket closes. */
+  waitPlaced(socket: ClientSocket, address: string): Arrival {
     const arrival = this.arrive(socket, address)
     arrival.placed = true
     this.wait(arrival)
-    return socket
+    return arrival
+  }
+
+  /** The connection goes on without its socket object. The caller must release its places. */
+  keepPlaces(arrival: Arrival): void {
+    this.arrived(arrival)
+    arrival.socket.off("close", onSocketClosed)
   }
 
   /** Takes a place of the listener and one of the address, or counts a refusal. */

@@ -16,27 +16,25 @@ import { ConnectionLimits } from "../ConnectionLimits.js"
 import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
 import { TokenBucket } from "../budgets/core/TokenBucket.js"
 import { requestsByConnection } from "./Inlet.js"
-import { AcceptGate, type Arrival } from "./AcceptGate.js"
+import { type HandshakeSettings, makeHandshakeStages } from "./makeHandshakeStages.js"
+import { Offload, type OffloadedListener } from "./Offload.js"
+import { AcceptGate, type Arrival, type Stage } from "./AcceptGate.js"
 import { Admission } from "./Admission.js"
 import { readCertificates } from "./tls/Certificates.js"
 import { chosenHandles } from "../sockets/chosenHandles.js"
 import { ConnectionHome } from "../connections/ConnectionHome.js"
 import { InletServer } from "./InletServer.js"
-import { ListenerServer, type PortServer, type Stage } from "./ListenerServer.js"
+import { ListenerServer, type PortServer } from "./ListenerServer.js"
 import { isProxyAmong, makeProxyStage } from "./proxy/ProxyStage.js"
 import { type LogLine, RefusalLog } from "./RefusalLog.js"
-import { carrySocket } from "../sockets/SocketCarrier.js"
 import { socketFlush } from "../pacing/TickFlush.js"
 import { ClientTrust } from "./tls/ClientTrust.js"
-import { TlsStage } from "./tls/TlsStage.js"
-import { carryWebSocket } from "./websocket/WebSocketCarrier.js"
-import { WebSocketStage } from "./websocket/WebSocketStage.js"
 import { ListenError, type ListenErrorReason, listenErrorOf, listenPlace } from "./ListenError.js"
 import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type AnyListenOptions } from "./ListenOptions.js"
-import { type TicketSeedKeeper, TicketSeeds } from "./tls/TicketSeeds.js"
+import { TicketSeeds } from "./tls/TicketSeeds.js"
 import { logListProblems, whenChanged } from "./tls/TlsCertificates.js"
 import type { TlsOptions } from "./tls/TlsOptions.js"
-import { defaultWebSocketOptions, type WebSocketOptions } from "./websocket/WebSocketOptions.js"
+import { defaultWebSocketOptions } from "./websocket/WebSocketOptions.js"
 
 export interface BoundListener {
   /** Distinguishes a further listener from the protocol's default one of the same kind. */
@@ -65,7 +63,7 @@ const arrivalBytes = 4096
 /** Whole milliseconds of a clock that does not jump. */
 const nowMs = (): number => Math.floor(performance.now())
 
-const makeLog = (runtime: Context.Context<never>): LogLine => {
+export const makeLog = (runtime: Context.Context<never>): LogLine => {
   const runFork = Effect.runForkWith(runtime)
   return (level, message, annotations) => {
     const line =
@@ -74,51 +72,18 @@ const makeLog = (runtime: Context.Context<never>): LogLine => {
   }
 }
 
-/** The gates from the accept to the protocol. @throws Error that says which option is wrong */
-const makeStages = (
-  options: AnyListenOptions,
-  home: ConnectionHome,
-  context: SecureContextOptions | undefined,
-  seeds: TicketSeedKeeper,
-  trust: ClientTrust | undefined
-): { readonly first: Stage; readonly tls: TlsStage | undefined; readonly webSocket: WebSocketStage | undefined } => {
-  /** A handshake that began before a reload was verified with the former lists. */
-  const refusesRevoked = (arrival: Arrival): boolean => {
-    const isRevoked = trust?.isRevoked(arrival.certificate) === true
-    if (isRevoked) arrival.gate.refuse(arrival, "client-certificate", "CERT_REVOKED")
-    return isRevoked
-  }
-  const carry: Stage = (socket, arrival) => {
-    if (refusesRevoked(arrival)) return
-    arrival.gate.arrived(arrival)
-    carrySocket(home, socket, arrival, arrival.certificate)
-  }
-  const isProxy = isProxyAmong(options.proxyProtocol?.trustedAddresses)
-  const webSocketStage = (ws: Partial<WebSocketOptions> | undefined): WebSocketStage =>
-    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, isProxy, (socket, arrival, messageBytesMax, request) => {
-      if (refusesRevoked(arrival)) return
-      arrival.gate.arrived(arrival)
-      const connection = carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
-      if (ws?.keepsRequest === true) requestsByConnection.set(connection, request)
-    })
-  const webSocket = options.kind === "ws" || options.kind === "wss" ? webSocketStage(options.ws) : undefined
-  const inner = webSocket?.stage ?? carry
-  const tls =
-    (options.kind === "tls" || options.kind === "wss") && context !== undefined
-      ? new TlsStage(
-          context,
-          options.tls,
-          options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
-          inner,
-          seeds,
-          home.memoryBudget
-        )
-      : undefined
+/** The gates that decide whether a socket may come in. The last one passes it to `next`, or to another thread. */
+const makeFirstStage = ({ proxyProtocol }: AnyListenOptions, next: Stage, offloaded: OffloadedListener | undefined): Stage => {
   const placed: Stage = (socket, arrival) => {
-    if (arrival.gate.place(arrival)) (tls?.stage ?? inner)(socket, arrival)
+    if (!arrival.gate.place(arrival)) return
+    // Without the PROXY protocol, the server has already asked whether another thread wants this connection.
+    if (readsProxyHeader(proxyProtocol) && offloaded?.wantsNext() === true) offloaded.takeSocket(socket, arrival)
+    else next(socket, arrival)
   }
-  return { first: options.proxyProtocol === undefined ? placed : makeProxyStage(options.proxyProtocol, placed), tls, webSocket }
+  return proxyProtocol === undefined ? placed : makeProxyStage(proxyProtocol, placed)
 }
+
+const readsProxyHeader = (options: AnyListenOptions["proxyProtocol"]): boolean => (options?.mode ?? "off") !== "off"
 
 /** Listens until the scope closes. */
 export const listen = (
@@ -147,10 +112,11 @@ export const listen = (
     const bucket = yield* checked(() => rate && new TokenBucket(rate.connectionsPerSecond, rate.burst))
     const refusals = new RefusalLog(limits, log, `${kind}:${host}:${port}`, options.onRefused)
     const admission = new Admission(limits, bucket)
+    const handshakeTimeoutMs = options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs
     const gate = new AcceptGate(
       admission,
       refusals,
-      options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
+      handshakeTimeoutMs,
       nowMs,
       options.handshakesMax ?? (limits.memoryBudget ?? noBudget).of.arrivals.countOf(arrivalBytes)
     )
@@ -167,7 +133,32 @@ export const listen = (
       limits
     )
     const trust = certificates && new ClientTrust(certificates)
-    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds, trust))
+    /** A handshake that began before a reload was verified with the former lists. */
+    const admits = (arrival: Arrival): boolean => {
+      const isRevoked = trust?.isRevoked(arrival.certificate) === true
+      if (isRevoked) gate.refuse(arrival, "client-certificate", "CERT_REVOKED")
+      return !isRevoked
+    }
+    const { applicationProtocols, clientCertificate } = tlsOptions ?? {}
+    const settings: HandshakeSettings = {
+      handshakeTimeoutMs,
+      proxyAddresses: options.proxyProtocol?.trustedAddresses ?? [],
+      tls: kind === "quic" ? undefined : certificates && { applicationProtocols, clientCertificate, context: certificates },
+      ws: kind === "ws" || kind === "wss" ? { ...defaultWebSocketOptions, ...options.ws } : undefined
+    }
+    const keepsRequests = settings.ws?.keepsRequest === true
+    const stages = yield* checked(() =>
+      makeHandshakeStages(settings, {
+        home,
+        seeds,
+        admits,
+        onUpgraded: (connection, request) => keepsRequests && requestsByConnection.set(connection, request)
+      })
+    )
+    const mayOffload = kind !== "quic" && !(kind === "tcp" && options.inlet) && !keepsRequests
+    const offload = mayOffload ? yield* Offload : undefined
+    const offloaded = offload && (yield* offload({ gate, home, settings, seeds, admits }))
+    const first = yield* checked(() => makeFirstStage(options, stages.first, offloaded))
 
     const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)
     const quic =
@@ -185,9 +176,10 @@ export const listen = (
       options.kind === "tcp" && options.inlet
         ? new InletServer(options.inlet, gate, home, nowMs, isProxyAmong(options.proxyProtocol?.trustedAddresses))
         : undefined
-    const handles =
-      kind === "tcp" && inlet === undefined && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
-    const server: PortServer = quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
+    const takesHandles = (kind === "tcp" || offloaded !== undefined) && inlet === undefined
+    const handles = takesHandles && !readsProxyHeader(options.proxyProtocol) ? yield* chosenHandles : undefined
+    const server: PortServer =
+      quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles, offloaded)
     yield* Effect.acquireRelease(
       Effect.callback<void, ListenError>((resume) => {
         server.begin((error) =>
@@ -200,6 +192,7 @@ export const listen = (
     )
     const replaceCertificates = (context: SecureContextOptions): void => {
       tls?.replace(context)
+      offloaded?.change({ context })
       if (trust?.replace(context) !== true) return
       home.endAll((connection) => {
         const { peerCertificate: certificate, remoteAddress: address } = connection
@@ -227,7 +220,9 @@ export const listen = (
     const configure = (now: ListenerLimits) => {
       admission.configure(now.rate)
       home.configure(now)
-      if (webSocket !== undefined) webSocket.messageBytesMax = now.messageBytesMax
+      if (stages.webSocket === undefined) return
+      stages.webSocket.messageBytesMax = now.messageBytesMax
+      offloaded?.change({ messageBytesMax: now.messageBytesMax })
     }
     const reviewCertificates: BoundListener["reviewCertificates"] = (reasonOf) =>
       home.endAll((connection) => {

@@ -6,14 +6,12 @@ import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net"
 import type { AnyTransportKind } from "../connections/Connection.js"
 import { clientAddress } from "../sockets/ClientAddress.js"
-import type { AcceptGate, Arrival } from "./AcceptGate.js"
+import type { AcceptGate, Stage } from "./AcceptGate.js"
 import { type ConnectionHome, scanIntervalMs } from "../connections/ConnectionHome.js"
 import { carryHandle } from "../sockets/HandleCarrier.js"
+import type { OffloadedListener } from "./Offload.js"
 import { listenedTime } from "../connections/listenedTime.js"
-import type { TcpHandles } from "../sockets/TcpHandles.js"
-
-/** One gate on a socket's way to the protocol: goes on by calling the next one, or ends the socket. */
-export type Stage = (socket: Socket, arrival: Arrival) => void
+import type { TcpHandle, TcpHandles } from "../sockets/TcpHandles.js"
 
 export interface ListenAt {
   readonly kind: AnyTransportKind
@@ -31,8 +29,8 @@ export type PortServer = Pick<ListenerServer, "home" | "begin" | "boundAddress" 
 export const silenceMs = 60_000
 
 /** Checks the deadlines of handshakes and connections. */
-export const scanTicker = (gate: AcceptGate, home: ConnectionHome, nowMs: () => number): Ticker => {
-  const listenedMs = listenedTime(nowMs)
+export const scanTicker = (gate: AcceptGate, home: ConnectionHome, nowMs: () => number, isBehind?: () => boolean): Ticker => {
+  const listenedMs = listenedTime(nowMs, isBehind)
   return new Ticker(scanIntervalMs, () => {
     const now = listenedMs()
     gate.scan(now)
@@ -52,13 +50,14 @@ export class ListenerServer {
     nowMs: () => number,
     /** An error of accepting, for instance too many open files: the listener lives on. */
     private readonly onAcceptError: (error: Error) => void,
-    /** Given if connections pass only the limits, and need no `net.Socket`. */
-    private readonly handles?: TcpHandles
+    /** Given if connections may need no `net.Socket` on this thread. */
+    private readonly handles?: TcpHandles,
+    private readonly offloaded?: OffloadedListener
   ) {
     // Peers that vanish are found by the system where their protocol has no keep alive of its own.
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: silenceMs }
     this.server = createServer(options, (socket) => this.onAccepted(socket))
-    this.scanTimer = scanTicker(gate, home, nowMs)
+    this.scanTimer = scanTicker(gate, home, nowMs, offloaded?.isBehind)
   }
 
   private onAccepted(socket: Socket): void {
@@ -68,10 +67,10 @@ export class ListenerServer {
   }
 
   private acceptHandles(handles: TcpHandles): void {
-    const { gate, home } = this
+    const { gate, home, offloaded } = this
     const site = { handles, home, onClosed: (address: string) => gate.releasePlaces(address) }
     let localAddress: string | undefined
-    handles.accept(this.server, silenceMs / 1000, (handle) => {
+    const accepted = (handle: TcpHandle): void => {
       const [remote, local] = handles.addressesOf(handle)
       const remoteAddress = clientAddress(remote.address)
       if (!gate.takePlaces(remoteAddress)) return handles.close(handle)
@@ -79,8 +78,11 @@ export class ListenerServer {
       // Connections to the same local address share one string.
       const address = local.address && clientAddress(local.address)
       if (address !== localAddress) localAddress = address
-      carryHandle(site, handle, { remoteAddress, remotePort: remote.port ?? 0, localAddress, localPort: local.port ?? 0 })
-    })
+      const peer = { remoteAddress, remotePort: remote.port ?? 0, localAddress, localPort: local.port ?? 0 }
+      if (offloaded === undefined) carryHandle(site, handle, peer)
+      else offloaded.take(handle, peer)
+    }
+    handles.accept(this.server, silenceMs / 1000, accepted, offloaded?.wantsNext)
   }
 
   /** Calls back once, with an error or without. */

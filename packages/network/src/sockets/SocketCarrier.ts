@@ -3,17 +3,15 @@
  */
 import type { Duplex } from "node:stream"
 import type { CloseReason, PeerCertificate } from "../connections/Connection.js"
-import type { Carrier, PeerAddress } from "../connections/Carrier.js"
-import type { ConnectionHome } from "../connections/ConnectionHome.js"
+import type { CarriedConnection, Carrier, CarrierHome, PeerAddress } from "../connections/Carrier.js"
 import { socketTurns } from "../pacing/ReadTurns.js"
 import { noSlab, smallSlabBytes } from "../connections/SlabPool.js"
-import type { StreamConnection } from "../connections/StreamConnection.js"
 import { writeInPieces } from "./writeInPieces.js"
 
 const connectionOf = Symbol("connection")
 
 interface CarryingSocket extends Duplex {
-  [connectionOf]: StreamConnection
+  [connectionOf]: CarriedConnection
 }
 
 /** What an error of a socket means to a protocol. */
@@ -25,12 +23,12 @@ export const closeReasonOfError = (error: NodeJS.ErrnoException): CloseReason =>
   return "peer-reset"
 }
 
-export const makeSentCallback = (connection: StreamConnection, socket: Duplex) => (error?: Error | null) => {
+export const makeSentCallback = (connection: CarriedConnection, socket: Duplex) => (error?: Error | null) => {
   // Also called for writes that the system took at once; while the one that waits is still there, it is not about that one.
   if (!error && socket.writableLength === 0) connection.onSent()
 }
 
-export const socketCarrier: Carrier<StreamConnection> = {
+export const socketCarrier: Carrier<CarriedConnection> = {
   send(connection, bytes) {
     const socket = connection.socket as Duplex
     // A write with a callback costs a task even if the system takes it at once, which TCP nearly always does with a small one.
@@ -94,12 +92,12 @@ function onClose(this: CarryingSocket): void {
 }
 
 /** Gives the socket, of which nothing was read yet, to the protocol. It must allow half-open ends. */
-export const carrySocket = (
-  home: ConnectionHome,
+export const carrySocket = <C extends CarriedConnection>(
+  home: CarrierHome<C>,
   socket: Duplex,
   peer: PeerAddress,
   certificate: PeerCertificate | undefined
-): StreamConnection => {
+): C => {
   const connection = home.accept(socketCarrier, socket, peer, certificate)
   const carrying = socket as CarryingSocket
   carrying[connectionOf] = connection

@@ -5,9 +5,9 @@
  * All connections read into one buffer. Each chunk is copied out of it at once, so no chunk ever points into memory that is reused.
  */
 import { Buffer } from "node:buffer"
-import type { AddressInfo, Server, Socket } from "node:net"
+import { type AddressInfo, type Server, Socket } from "node:net"
 import process from "node:process"
-import { copyBytes } from "@effectmq/bytes/CopyBytes"
+import { copyChunk } from "./copyChunk.js"
 
 /** None of these is called from within a method of `TcpHandles`. */
 export interface HandleOwner {
@@ -32,6 +32,8 @@ interface Request {
 /** The numbers that the methods return are 0, or an error code of libuv. */
 export interface TcpHandle {
   effectmqOwner: HandleOwner
+  /** It is negative once the handle has been closed, or transferred to another thread. */
+  readonly fd: number
   onread: (this: TcpHandle) => void
   onconnection: (error: number, client: TcpHandle) => void
   useUserBuffer(buffer: Buffer): void
@@ -41,6 +43,7 @@ export interface TcpHandle {
   writev(request: Request, chunks: ReadonlyArray<Buffer>, areAllBuffers: true): number
   shutdown(request: Request): number
   close(closed?: (this: TcpHandle) => void): void
+  reset(closed: (this: TcpHandle) => void): number
   getpeername(into: Partial<AddressInfo>): number
   getsockname(into: Partial<AddressInfo>): number
   /** A listener that the processes of `node:cluster` share lacks these two. */
@@ -63,29 +66,6 @@ const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
 
 /** Shorter reads are cheap to copy twice, so they are not offered to `absorb`. */
 const absorbedBytesMin = 4096
-
-/** An allocation costs more than handling a short packet, so short chunks share one. It is small, because a waiting message keeps it alive. */
-const blockBytes = 512
-const shortBytesMax = blockBytes / 2
-let block = Buffer.allocUnsafeSlow(blockBytes)
-let blockMemory = block.buffer
-let blockEnd = 0
-
-const copyOfRead = (length: number): Buffer => {
-  if (length > shortBytesMax) {
-    const chunk = Buffer.allocUnsafeSlow(length)
-    copyBytes(chunk, 0, readBuffer, 0, length)
-    return chunk
-  }
-  if (blockEnd + length > blockBytes) {
-    block = Buffer.allocUnsafeSlow(blockBytes)
-    blockMemory = block.buffer
-    blockEnd = 0
-  }
-  const start = blockEnd
-  blockEnd = copyBytes(block, start, readBuffer, 0, length)
-  return Buffer.from(blockMemory, start, length)
-}
 
 function onWritten(this: Request, status: number): void {
   if (status < 0) this.handle?.effectmqOwner.onFailed()
@@ -117,26 +97,26 @@ export class TcpHandles {
     this.onRead = function () {
       const length = streamBaseState[kReadBytesOrError]
       if (length >= absorbedBytesMin && this.effectmqOwner.absorb?.(readBuffer, length) === true) return
-      if (length > 0) this.effectmqOwner.onRead(copyOfRead(length))
+      if (length > 0) this.effectmqOwner.onRead(copyChunk(readBuffer, 0, length))
       else if (length === endOfFile) this.effectmqOwner.onReadEnd()
       else if (length < 0) this.effectmqOwner.onFailed()
     }
   }
 
-  /** From now on, the listening server creates no sockets. It still reports errors of accepting. */
-  accept(server: Server, keepAliveSeconds: number, accepted: (handle: TcpHandle) => void): void {
+  /** From now on, the listening server creates a socket only if `wantsHandle` returns false. It still reports errors of accepting. */
+  accept(server: Server, keepAliveSeconds: number, accepted: (handle: TcpHandle) => void, wantsHandle?: () => boolean): void {
     const listener = (server as unknown as { _handle: TcpHandle })._handle
     const { onconnection } = listener
     // On Linux, a connection inherits these options from its listener, which saves five system calls.
     const areInherited = setOptions(listener, keepAliveSeconds)
     listener.onconnection = (error, client) => {
-      if (error !== 0) return onconnection.call(listener, error, client)
+      if (error !== 0 || wantsHandle?.() === false) return onconnection.call(listener, error, client)
       if (!areInherited) setOptions(client, keepAliveSeconds)
       accepted(client)
     }
   }
 
-  /** Takes the handle of a socket that has just connected, and has read nothing. The socket is destroyed. */
+  /** Takes the handle of a socket that has no input in its buffer and no pending write. The socket is destroyed. */
   detach(socket: Socket): TcpHandle {
     const holder = socket as unknown as { _handle: TcpHandle | null }
     const handle = holder._handle as TcpHandle
@@ -144,6 +124,11 @@ export class TcpHandles {
     socket.destroy()
     handle.readStop()
     return handle
+  }
+
+  /** Creates the socket that a server would have created for an accepted handle. */
+  attach(handle: TcpHandle): Socket {
+    return Reflect.construct(Socket, [{ handle, allowHalfOpen: true, readable: true, writable: true }])
   }
 
   /** The addresses are empty if the peer has already reset the connection. */
@@ -177,6 +162,11 @@ export class TcpHandles {
   /** Ends the output. Returns whether `onShutDown` follows. */
   shutDown(handle: TcpHandle): boolean {
     return handle.shutdown(Object.assign(new this.binding.ShutdownWrap(), { handle, oncomplete: onShutDown })) === 0
+  }
+
+  /** Closes an owned handle whose output has not been ended, and discards the output that the system holds. */
+  reset(handle: TcpHandle): void {
+    handle.reset(onClosed)
   }
 
   close(handle: TcpHandle): void {

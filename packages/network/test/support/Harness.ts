@@ -14,6 +14,7 @@ import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import { type Client, fixture, memoryClient, tcpClient, tlsClient, webSocketClient } from "./Clients.js"
 import { hasQuic, quicClient } from "./QuicClient.js"
+import { forcedThreads, hasThreads } from "./Threads.js"
 
 export type Options = Partial<Omit<ListenOptions, "kind" | "tls" | "ws">>
 
@@ -108,13 +109,8 @@ const tcpHarness = socketHarness(
   (port) => tcpClient(port)
 )
 
-export const harnesses: ReadonlyArray<Harness> = [
+const portHarnesses: ReadonlyArray<Harness> = [
   tcpHarness,
-  {
-    ...tcpHarness,
-    name: "tcp on net.Socket",
-    layer: (limits) => Layer.merge(tcpHarness.layer(limits), Layer.succeed(TcpCarrier, "socket"))
-  },
   socketHarness(
     "tls",
     false,
@@ -132,7 +128,26 @@ export const harnesses: ReadonlyArray<Harness> = [
     false,
     (options) => ({ kind: "wss", tls: serverTls, ...at, ...options }),
     (port) => webSocketClient(`wss://127.0.0.1:${port}/mqtt`)
-  ),
+  )
+]
+
+/** Each test starts a thread, so `ws` is left to `wss`. */
+const threadHarnesses: ReadonlyArray<Harness> = portHarnesses
+  .filter(({ kind }) => hasThreads && kind !== "ws")
+  .map((harness) => ({
+    ...harness,
+    name: `threads with ${harness.name}`,
+    layer: (limits) => Layer.provide(harness.layer(limits), forcedThreads)
+  }))
+
+export const harnesses: ReadonlyArray<Harness> = [
+  ...portHarnesses,
+  {
+    ...tcpHarness,
+    name: "tcp on net.Socket",
+    layer: (limits) => Layer.merge(tcpHarness.layer(limits), Layer.succeed(TcpCarrier, "socket"))
+  },
+  ...threadHarnesses,
   ...(hasQuic ? [quicHarness()] : []),
   memoryHarness
 ]

@@ -35,6 +35,8 @@ export interface SocketLimits {
 export class ClientRelief {
   /** Present in a container, whose limit includes the buffers of its sockets. */
   sockets: SocketLimits | undefined = undefined
+  /** The heaps and buffers of the threads that own sockets. The main thread's own figures do not include them. */
+  threadBytes = 0
   /** The connections of each listener. */
   readonly consumers = new Set<Iterable<MemoryConsumer>>()
   /** Reports a client that a listener has disconnected at once, because it could not wait for the relief. */

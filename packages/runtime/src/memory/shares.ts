@@ -43,6 +43,8 @@ export const shares = {
   newcomers: { usual: 0, ofSpare: 1 },
   /** One write to a TLS connection, which keeps a buffer of that size. */
   tlsWrite: { usual: 1 / 5000, short: 0 },
+  /** What one connection may have on its way to a socket thread, and as much from it. */
+  threadWindow: { usual: 1 / 1024, short: 1 / 8192, slowing: 0 },
   grpcCalls: { usual: 1 / 4 },
   grpcWindow: { usual: 1 / 512 },
   httpRequests: { usual: 1 / 4, isBurst: true },

@@ -107,7 +107,8 @@ export class MemoryWatch {
     }
     const { slackBytes, watchedBytes } = pressure
     const own = probe.measure(watchedBytes + slackBytes - this.socketBytes)
-    const [residentBytes, usedBytes] = [own.residentBytes + this.socketBytes, own.usedBytes + this.socketBytes]
+    const residentBytes = own.residentBytes + this.socketBytes
+    const usedBytes = own.usedBytes + this.socketBytes + this.budget.clients.threadBytes
     this.spareBytes = pressure.burstTopBytes - residentBytes
     const countsResident = this.canTrim && residentBytes - slackBytes >= watchedBytes
     const nativeBytes = countsResident ? Math.max(0, residentBytes - slackBytes - usedBytes) : 0

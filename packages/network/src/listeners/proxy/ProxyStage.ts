@@ -6,8 +6,7 @@ import { BlockList, isIP, isIPv6, type Socket } from "node:net"
 import { clientAddress } from "../../sockets/ClientAddress.js"
 import { parseProxyHeader } from "./core/ProxyHeader.js"
 import type { ProxyProtocolOptions } from "./ProxyProtocolOptions.js"
-import type { Arrival } from "../AcceptGate.js"
-import type { Stage } from "../ListenerServer.js"
+import type { Arrival, Stage } from "../AcceptGate.js"
 
 /** @throws Error that names the entry which is no address or network */
 export const makeTrustedAddresses = (entries: ReadonlyArray<string>): BlockList => {

@@ -15,6 +15,12 @@ export const rememberChain = (certificate: PeerCertificate, chain: ReadonlyArray
   chainsByCertificate.set(certificate, links)
 }
 
+/** The remembered chain as plain data, for a certificate that passes to another thread. */
+export const chainOf = (certificate: PeerCertificate): ReadonlyArray<IssuedAs> | undefined => chainsByCertificate.get(certificate)
+
+export const restoreChain = (certificate: PeerCertificate, chain: ReadonlyArray<IssuedAs>): void =>
+  void chainsByCertificate.set(certificate, chain)
+
 const pemOf = (value: SecureContextOptions["ca"]): string => [value ?? []].flat().join("\n")
 
 interface Authority extends IssuedAs {

@@ -11,13 +11,11 @@ import type { TicketSeed } from "@effectmq/schemas/rpc/TicketRpcs"
 import { type Budget, noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import type { PeerCertificate } from "../../connections/Connection.js"
 import { TicketSeedKeeper } from "./TicketSeeds.js"
-import type { TlsOptions } from "./TlsOptions.js"
-import { type Arrival, arrivalOfSocket, shareArrival } from "../AcceptGate.js"
+import { type Arrival, arrivalOfSocket, shareArrival, type Stage } from "../AcceptGate.js"
 import { rememberChain } from "./ClientTrust.js"
 import { HandshakeLine } from "./HandshakeLine.js"
 import { ListedAuthorities } from "./ListedAuthorities.js"
-import type { Stage } from "../ListenerServer.js"
-import { resumptionOptions } from "./resumptionOptions.js"
+import { type HandshakeOptions, resumptionOptions } from "./resumptionOptions.js"
 
 /** A TLS socket knows the one below it; Node does not say so in its documentation, our tests do. */
 const arrivalBelow = (socket: TLSSocket): Arrival | undefined => {
@@ -82,6 +80,8 @@ export const verifiedCertificateOf = (stream: object): PeerCertificate | undefin
     : undefined
 }
 
+export type SeedSource = Pick<TicketSeedKeeper, "current" | "nowMs">
+
 export class TlsStage {
   private readonly server: Server
   #context: SecureContextOptions
@@ -92,10 +92,10 @@ export class TlsStage {
   /** @throws Error of OpenSSL when the certificates cannot be used */
   constructor(
     context: SecureContextOptions,
-    private readonly options: TlsOptions,
+    private readonly options: HandshakeOptions,
     handshakeTimeoutMs: number,
     next: Stage,
-    private readonly seeds = new TicketSeedKeeper(),
+    private readonly seeds: SeedSource = new TicketSeedKeeper(),
     budget: Budget = noBudget
   ) {
     this.line = new HandshakeLine(budget, (socket) => {

@@ -14,7 +14,14 @@ import type { TlsOptions } from "./TlsOptions.js"
 /** Node's layout: the key's name, the HMAC key and the AES key. */
 const ticketKeysBytes = 48
 
-export const resumptionOptions = (seed: TicketSeed, context: SecureContextOptions, options: TlsOptions): SecureContextOptions => {
+/** The options of a listener that are not part of its secure context. */
+export type HandshakeOptions = Pick<TlsOptions, "applicationProtocols" | "clientCertificate">
+
+export const resumptionOptions = (
+  seed: TicketSeed,
+  context: SecureContextOptions,
+  options: HandshakeOptions
+): SecureContextOptions => {
   const { ca, cert, crl, key, minVersion, passphrase } = context
   const { applicationProtocols = [], clientCertificate = "none" } = options
   // The file of an encrypted key is no secret without its passphrase.

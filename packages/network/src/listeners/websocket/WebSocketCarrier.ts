@@ -4,14 +4,21 @@
  * Either side ends with a close frame, and the server ends the socket once it has seen the client's.
  */
 import type { Socket } from "node:net"
-import type { CloseReason, PeerCertificate } from "../../connections/Connection.js"
+import type { CloseReason, ConnectionHandler, PeerCertificate } from "../../connections/Connection.js"
 import { type FrameFault, type FrameHandler, opcodes, WebSocketReader } from "./core/WebSocketReader.js"
 import { controlFrame, WebSocketWriter } from "./core/WebSocketWriter.js"
-import type { Carrier, PeerAddress } from "../../connections/Carrier.js"
-import type { ConnectionHome } from "../../connections/ConnectionHome.js"
+import type { CarriedConnection, Carrier, CarrierHome, PeerAddress } from "../../connections/Carrier.js"
 import { closeReasonOfError, makeSentCallback } from "../../sockets/SocketCarrier.js"
-import type { StreamConnection } from "../../connections/StreamConnection.js"
 import { writeInPieces } from "../../sockets/writeInPieces.js"
+
+export interface WebSocketConnection extends CarriedConnection {
+  readonly handler?: Pick<ConnectionHandler, "packetSizeAt">
+  /** Each buffer that the connection sends consists of whole frames already. */
+  readonly isOutputFramed?: boolean
+  handleWaitingInput?(): void
+  close(reason: CloseReason): void
+  reasonGiven(): CloseReason
+}
 
 const linkOf = Symbol("link")
 
@@ -42,7 +49,7 @@ const closeCode = (reason: CloseReason): number => {
 const codePayload = (code: number): Buffer => Buffer.of(code >> 8, code & 255)
 
 class WebSocketLink implements FrameHandler {
-  connection!: StreamConnection
+  connection!: WebSocketConnection
   readonly reader: WebSocketReader
   readonly writer = new WebSocketWriter((written, at) => this.connection.handler?.packetSizeAt?.(written, at) ?? 0)
   /** What our close frame says, where that is not the reason of the end. */
@@ -75,7 +82,7 @@ class WebSocketLink implements FrameHandler {
     // A text frame is answered with "unsupported data" [MQTT-6.0.0-1].
     if (fault === "text") this.closing = codePayload(1003)
     this.isOver = true
-    this.connection.handleWaitingInput()
+    this.connection.handleWaitingInput?.()
     this.connection.close(fault === "text" ? "protocol-error" : fault)
   }
 
@@ -102,17 +109,17 @@ class WebSocketLink implements FrameHandler {
   }
 }
 
-const linkOn = (connection: StreamConnection): WebSocketLink => {
+const linkOn = (connection: WebSocketConnection): WebSocketLink => {
   const link = connection.socket as WebSocketLink
   // The protocol may write while it accepts.
   link.connection = connection
   return link
 }
 
-const webSocketCarrier: Carrier<StreamConnection> = {
+const webSocketCarrier: Carrier<WebSocketConnection> = {
   send(connection, bytes) {
     const link = linkOn(connection)
-    link.write(link.writer.frames(bytes))
+    link.write(connection.isOutputFramed === true ? [bytes] : link.writer.frames(bytes))
     return link.socket.writableLength === 0
   },
   end(connection) {
@@ -150,13 +157,13 @@ function onClose(this: CarryingSocket): void {
 }
 
 /** Gives the socket, whose request has been answered, to the protocol. */
-export const carryWebSocket = (
-  home: ConnectionHome,
+export const carryWebSocket = <C extends WebSocketConnection>(
+  home: CarrierHome<C>,
   socket: Socket,
   messageBytesMax: number,
   peer: PeerAddress,
   certificate: PeerCertificate | undefined
-): StreamConnection => {
+): C => {
   const link = new WebSocketLink(socket, messageBytesMax)
   const connection = home.accept(webSocketCarrier, link, peer, certificate)
   link.connection = connection

@@ -9,9 +9,8 @@ import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { judgeWebSocketRequest, type WebSocketRequest } from "./core/WebSocketRequest.js"
 import type { WebSocketOptions } from "./WebSocketOptions.js"
-import { type Arrival, arrivalOfSocket } from "../AcceptGate.js"
+import { type Arrival, arrivalOfSocket, type Stage } from "../AcceptGate.js"
 import { webSocketClientAddress } from "../../sockets/Forwarding.js"
-import type { Stage } from "../ListenerServer.js"
 
 const requestHeaderBytesMax = 16 * 1024
 

@@ -63,6 +63,14 @@ export class WebSocketWriter {
     return [framed]
   }
 
+  /** How many of the bytes to pass to `frames`, if it may get only `bytesMax` at a time. The cut never divides the header of a packet. */
+  pieceLength(bytes: Buffer, bytesMax: number): number {
+    if (bytes.length <= bytesMax) return bytes.length
+    let length = 0
+    for (let next = this.sizeAt(bytes, 0); next <= bytesMax; next += this.sizeAt(bytes, next)) length = next
+    return length === 0 ? bytesMax : length
+  }
+
   /** What there is of the packet at `at`, or of the one that goes on there. */
   private sizeAt(bytes: Buffer, at: number): number {
     if (at === 0 && this.left > 0) return this.left
