@@ -1,5 +1,5 @@
 /**
- * The owners of exact filters, as one shard group uses them and is one of them. See docs/adr/0036-exact-filters-have-owners.md.
+ * The owners of exact filters, as one shard group uses them and is one of them. See docs/architecture/cluster-messages.md#exact-filters.
  *
  * Invariant: all links, answers and owned filters belong to one layout, and end with it.
  */

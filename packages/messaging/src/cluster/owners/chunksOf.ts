@@ -1,6 +1,9 @@
+/**
+ * Splits filters into lists that each fit into one message.
+ */
 export const filtersPerMessage = 500
 
-/** Splits the filters into lists that each fit into one message. It reads the filters only as the lists are needed. */
+/** Reads the filters only as the lists are needed. */
 export function* chunksOf(filters: Iterable<string>): Generator<ReadonlyArray<string>> {
   let chunk: Array<string> = []
   for (const filter of filters) {
