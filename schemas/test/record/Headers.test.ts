@@ -37,7 +37,8 @@ it("keeps the names it froze", () => {
     "emq-received",
     "emq-external",
     "emq-shared",
-    "emq-to"
+    "emq-to",
+    "emq-earlier"
   ])
   for (const name of Object.values(headerName)) expect(userHeaderFromStored(name)).toBeUndefined()
 })
