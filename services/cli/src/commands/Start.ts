@@ -51,7 +51,9 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
       if (Math.max(count, processesIn(inDataDir)) > 1) {
         const { planProcesses } = yield* Effect.promise(() => import("@effectmq/server/retirement/planProcesses"))
         const plan = yield* Effect.mapError(planProcesses(settings.settings, count, processesIn(inDataDir)), asFailure)
-        return yield* runProcesses(plan, dataDir, settings.settings["cluster.stopTimeoutSeconds"] * 1000)
+        const { hasFolder } = yield* processFolders
+        const stopTimeoutMs = settings.settings["cluster.stopTimeoutSeconds"] * 1000
+        return yield* runProcesses(plan, (index) => hasFolder(dataDir, index), stopTimeoutMs)
       }
     }
     const { run } = yield* Effect.promise(() => import("@effectmq/server/Main"))

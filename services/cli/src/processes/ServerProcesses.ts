@@ -10,9 +10,7 @@
  */
 import cluster, { type Worker } from "node:cluster"
 import { randomBytes } from "node:crypto"
-import { existsSync } from "node:fs"
 import { createServer } from "node:net"
-import { join } from "node:path"
 import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/processes/ProcessPart"
 import type { ProcessPlan } from "@effectmq/server/retirement/planProcesses"
@@ -54,11 +52,10 @@ const stopMsMin = 30_000
 /** Runs them until it is interrupted, or one of them cannot start. */
 export const runProcesses = (
   { count, lastingCount }: ProcessPlan,
-  dataDir: string,
+  hasFolder: (index: number) => boolean,
   stopTimeoutMs: number
 ): Effect.Effect<never, CliFailure> =>
   Effect.gen(function* () {
-    const { processFolder } = yield* Effect.promise(() => import("@effectmq/server/processes/ProcessPart"))
     const secret = randomBytes(32).toString("hex")
     const reservedPorts = new Set<number>()
     while (reservedPorts.size < count - 1) reservedPorts.add(yield* Effect.promise(freePort))
@@ -125,7 +122,7 @@ export const runProcesses = (
           const how = signal === null || signal === "" ? `ended (exit code ${code})` : `was killed (${signal})`
           const isAwaited = restored.size > 0 && !hasServed
           restored.delete(part.index)
-          if (code === 0 && part.index > lastingCount && !existsSync(join(dataDir, processFolder(part.index)))) {
+          if (code === 0 && part.index > lastingCount && !hasFolder(part.index)) {
             workers.delete(part.index)
             if (restored.size === workers.size) tellAll(restoredMessage)
             return

@@ -4,8 +4,8 @@
  *
  * Invariant: the process leaves only after its groups have stopped, if a linearizable image names it in no group and it stores no shard.
  */
-import { existsSync } from "node:fs"
 import { dirname, join } from "node:path"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { ShardGroups } from "@effectmq/cluster/ShardGroups"
 import { groupsNaming, moveProblemOf } from "@effectmq/cluster/nodes/core/retirement"
@@ -21,6 +21,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as FileSystem from "effect/FileSystem"
 import * as Layer from "effect/Layer"
 import type { Retirement } from "../processes/OtherProcesses.js"
 import { processFolder } from "../processes/ProcessPart.js"
@@ -41,6 +42,13 @@ const firstReportMs = 3_000
 const reportMs = 15_000
 
 const mebibytes = (bytes: number): number => Math.round(bytes / 2 ** 20)
+
+/** A path that cannot be checked counts as present, so that nothing is deleted by mistake. */
+const exists = (path: string): Effect.Effect<boolean> =>
+  Effect.flatMap(FileSystem.FileSystem, (files) => files.exists(path)).pipe(
+    Effect.orElseSucceed(() => true),
+    Effect.provide(NodeFileSystem.layer)
+  )
 
 const groupsObstacle = (image: Image, nodeId: number, progress: ReadonlyArray<GroupProgress>): Obstacle | undefined => {
   const groups = groupsNaming(image, nodeId)
@@ -71,8 +79,9 @@ const storageObstacle = (settings: Settings): Effect.Effect<Obstacle | undefined
       const fault = engine.tierFault?.()
       return fault === undefined ? step("it is deleting its objects in the tier") : problem(`its tier fails: ${fault}`)
     }
-    const damaged = [damagedFolder(shardsDirectory(settings)), damagedRocksFolder(rocksDirectory(settings))].find(existsSync)
-    return damaged === undefined ? undefined : problem(`${damaged} has damaged files, which you must move or delete`)
+    for (const folder of [damagedFolder(shardsDirectory(settings)), damagedRocksFolder(rocksDirectory(settings))])
+      if (yield* exists(folder)) return problem(`${folder} has damaged files, which you must move or delete`)
+    return undefined
   }).pipe(Effect.catch(({ message }) => Effect.succeed(problem(`its shards cannot be listed: ${message}`))))
 
 const awaitEmpty = (settings: Settings, { index, isEmpty }: Retirement) =>
@@ -87,7 +96,7 @@ const awaitEmpty = (settings: Settings, { index, isEmpty }: Retirement) =>
       if (stored !== undefined) return stored
       if ((state.backupCount ?? 0) > 0) return step("a backup is reading its files")
       // Backups and restores expect consecutive folders.
-      const isLast = !existsSync(join(dirname(settings["data.dir"]), processFolder(index + 1)))
+      const isLast = !(yield* exists(join(dirname(settings["data.dir"]), processFolder(index + 1))))
       return isLast ? undefined : step(`it is empty, and waits for process ${index + 1}`)
     })
     while (state.phase !== "serving") yield* Effect.sleep(lookMs)

@@ -3,35 +3,40 @@
  *
  * Invariant: the folder of a retired process is renamed before it is deleted, so a start never finds half of it.
  */
-import { readdirSync } from "node:fs"
-import { rm } from "node:fs/promises"
 import { join } from "node:path"
 import * as Log from "@effectmq/metrics/Log"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as FileSystem from "effect/FileSystem"
 import { renameDurably } from "../backup/DurableNames.js"
 import type { Retirement } from "../processes/OtherProcesses.js"
-import { type ProcessPart, processesIn, processFolder, retiredFolder } from "../processes/ProcessPart.js"
+import { type ProcessPart, processFolder, retiredFolder } from "../processes/ProcessPart.js"
+
+/** If the directory cannot be read, the folder counts as present. */
+export const hasFolder = (dataDir: string, index: number): boolean => {
+  try {
+    return NodeDisk.make.list(dataDir).includes(processFolder(index))
+  } catch {
+    return true
+  }
+}
 
 /** Returns a function that counts the processes. It reads the directory only until the surplus ones have retired. */
 export const processCounter = (dataDir: string, { lastingCount, reservedPorts = [] }: ProcessPart): (() => number) => {
   let count = 1 + reservedPorts.length
   return () => {
-    try {
-      if (count > lastingCount) count = Math.max(lastingCount, processesIn(readdirSync(dataDir)))
-    } catch {
-      // The process may be out of file descriptors. The next call reads the directory again.
-    }
+    while (count > lastingCount && !hasFolder(dataDir, count)) count--
     return count
   }
 }
 
 /** A folder that cannot be deleted holds no data, so it stops nothing. The next start tries again. */
-export const deleteRetiredFolder = (dataDir: string): Effect.Effect<void> => {
+export const deleteRetiredFolder = (dataDir: string): Effect.Effect<void, never, FileSystem.FileSystem> => {
   const folder = join(dataDir, retiredFolder)
-  return Effect.tryPromise(() => rm(folder, { recursive: true, force: true })).pipe(
-    Effect.catch(({ cause }) => Effect.logWarning(`${folder} is no longer needed, and cannot be deleted: ${cause}`))
+  return Effect.flatMap(FileSystem.FileSystem, (files) => files.remove(folder, { recursive: true, force: true })).pipe(
+    Effect.catch(({ message }) => Effect.logWarning(`${folder} is no longer needed, and cannot be deleted: ${message}`))
   )
 }
 
@@ -40,7 +45,7 @@ export const runUntilRetired = <E>(
   settings: Settings,
   index: number,
   serve: (retirement: Retirement) => Effect.Effect<never, E>
-): Effect.Effect<void, E> =>
+): Effect.Effect<void, E, FileSystem.FileSystem> =>
   Effect.gen(function* () {
     const dataDir = settings["data.dir"]
     const retirement = { index, isEmpty: yield* Deferred.make<void>(), hasLeft: yield* Deferred.make<void>() }
