@@ -194,6 +194,42 @@ it("an index of the tail that runs out of memory hides no message", async () => 
   expect(await drain(world)).toEqual(numbers(4))
 })
 
+it("costly lookups in the index of the tail are given up, and hide no message", async () => {
+  thresholds.sessionsAtOnce = 0
+  const clientIds = numbers(20)
+  const before = await start({}, clientIds)
+  subscribe(before, "back-end", "site/#")
+  for (const clientId of clientIds) subscribe(before, clientId, "+/+/alarm")
+  const publisher = before.connect("publisher")
+  for (const device of numbers(3000)) {
+    send(publisher, `site/${device}/${device}`, "")
+    if (device.endsWith("500")) send(publisher, `site/${device}/alarm`, device, 2)
+    before.settle()
+  }
+  publish(before, "site/0/alarm", ["last"])
+  const world = await before.crash()
+  const clients = clientIds.map((clientId) => world.connect(clientId, persistent))
+  world.settle()
+  const { tail } = world.tenant.space.log.counts[0]
+  const lookUp = (filter: string) => tail?.rangesOf([filter], tail.start, tail.end)
+  expect([lookUp("+/+/alarm"), lookUp("site/0/alarm")]).toEqual([undefined, [3003, 3004]])
+  await counted(world)
+  for (const client of clients) expect(acknowledge(client)).toEqual(["500", "1500", "2500", "last"])
+})
+
+it.each([
+  { filter: "jobs", topic: "__sessions" },
+  { filter: jobs, topic: "__groups" }
+])("a busy log does not keep writing many unacknowledged messages to $topic", async ({ filter, topic }) => {
+  const world = await start({}, ["back-end"])
+  for (const clientId of numbers(6)) world.connect(clientId, persistent).subscribe(filter, { qos: 1 })
+  const recordCount = () => shardsOf(world, topic).reduce((sum, shard) => sum + shard.endOffset(), 0)
+  publish(world, "jobs", Array(filter === jobs ? 6000 : 1000).fill(""))
+  const countBefore = recordCount()
+  publish(world, "back-end", Array(tailOffsetsMax).fill(""))
+  expect(recordCount()).toBe(countBefore)
+})
+
 it("a busy log stores the backlogs of sessions and groups without waiting for a timer", async () => {
   const before = await start()
   subscribe(before, "worker", jobs)

@@ -151,8 +151,9 @@ export class LogFeed<M> implements ReplayRider, CountFollower {
       if (tail === undefined) continue
       const start = this.followsCount ? this.countedEnd(source) : Math.max(this.position(source), tail.start)
       const end = Math.min(tail.end, this.missedEnds[source])
-      if (start >= end) continue
-      this.narrow(source, start, end, tail.rangesOf(filters, start, end))
+      const ranges = start < end ? tail.rangesOf(filters, start, end) : undefined
+      if (ranges === undefined) continue
+      this.narrow(source, start, end, ranges)
       this.raiseCountedEnd(source, end)
     }
   }

@@ -10,6 +10,9 @@ export const tailOffsetsMax = 16_384
 /** Writing a record costs as much as a few messages. */
 const offsetsPerRecord = 64
 
+/** Writing this many unacknowledged or queued messages of a reader costs about as much as the rest of its record. */
+export const heldMessagesPerRecord = 16
+
 /** Whether writing so many records costs little beside the messages by which the log has grown. */
 export const isWorthSaving = (growth: number, recordCount: number): boolean => growth >= offsetsPerRecord * recordCount
 

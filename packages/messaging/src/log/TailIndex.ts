@@ -12,10 +12,24 @@ import * as Effect from "effect/Effect"
 import { TopicIndex } from "../topics/core/TopicIndex.js"
 import { RangeList, type Ranges } from "./BacklogRanges.js"
 
+/** How much a recovery may still index in all sources of a log together. */
+export interface RecoveryLimit {
+  offsetsLeft: number
+  bytesLeft: number
+}
+
 /** A longer tail would delay the recovery noticeably. */
-const recoveredOffsetsMax = 512 * 1024
-const recoveredBytesMax = 128 * 1024 * 1024
+export const makeRecoveryLimit = (): RecoveryLimit => ({ offsetsLeft: 512 * 1024, bytesLeft: 128 * 1024 * 1024 })
+
 const pieceBytesMax = 256 * 1024
+
+/**
+ * A step visits one node of the tree or one entry. Each lookup has steps of its own, and all lookups share some more for each entry. A fleet
+ * with broad filters therefore falls back on the count, which reads the tail once for all sessions.
+ */
+const stepsPerLookup = 2048
+const stepsPerFilter = 4
+const sharedStepsPerEntry = 4
 
 const memoryBytesMax = 64 * 1024 * 1024
 /** Estimates of memory. A topic needs its text and its place in the tree besides. */
@@ -37,6 +51,7 @@ export class TailIndex {
   /** For each entry, the one before it with the same topic. */
   private readonly earlierEntries: Array<number> = []
   private readonly memory: Allowance
+  private sharedSteps = 0
 
   constructor(
     readonly start: number,
@@ -61,17 +76,20 @@ export class TailIndex {
     if (topic === undefined) return
     this.earlierEntries.push(topic.latestEntry)
     topic.latestEntry = entry
+    this.sharedSteps += sharedStepsPerEntry
   }
 
   /** Adds what the shard has committed. A failed read ends the index there, and the count reports it. */
-  recover(shard: Shard): Effect.Effect<void> {
+  recover(shard: Shard, limit: RecoveryLimit): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      if (shard.committedOffset() - this.start > recoveredOffsetsMax) return
+      const offsetCount = Math.max(0, shard.committedOffset() - this.start)
+      if (offsetCount > limit.offsetsLeft) return
+      limit.offsetsLeft -= offsetCount
       const pause = makePause("messaging.tail-index")
-      for (let bytesLeft = recoveredBytesMax; bytesLeft > 0 && this.end < shard.committedOffset(); yield* pause) {
+      for (; limit.bytesLeft > 0 && this.end < shard.committedOffset(); yield* pause) {
         const { batches, nextOffset } = yield* shard.read(this.end, { bytesMax: pieceBytesMax })
         for (const batch of batches) {
-          bytesLeft -= batch.length
+          limit.bytesLeft -= batch.length
           this.addBatch(batch)
         }
         if (batches.length === 0 || this.end < nextOffset) return
@@ -79,16 +97,19 @@ export class TailIndex {
     }).pipe(Effect.ignore)
   }
 
-  /** The ranges from `start` to `end` that hold the entries whose topics match one of the filters. */
-  rangesOf(filters: ReadonlyArray<string>, start: number, end: number): Ranges {
+  /** The ranges from `start` to `end` that hold the entries whose topics match one of the filters, or undefined if the steps run out. */
+  rangesOf(filters: ReadonlyArray<string>, start: number, end: number): Ranges | undefined {
     const offsets: Array<number> = []
+    let stepsLeft = this.sharedSteps + stepsPerLookup + stepsPerFilter * filters.length
     for (const filter of filters) {
-      for (const cursor = this.tree.find(filter); !cursor.done;) {
-        let entry = cursor.next(Number.POSITIVE_INFINITY)?.latestEntry ?? noEntry
-        for (; entry !== noEntry && this.start + entry >= start; entry = this.earlierEntries[entry])
+      for (const cursor = this.tree.find(filter); !cursor.done && --stepsLeft >= 0;) {
+        let entry = cursor.next(1)?.latestEntry ?? noEntry
+        for (; entry !== noEntry && this.start + entry >= start && --stepsLeft >= 0; entry = this.earlierEntries[entry])
           offsets.push(this.start + entry)
       }
     }
+    this.sharedSteps = Math.max(0, Math.min(this.sharedSteps, stepsLeft))
+    if (stepsLeft < 0) return undefined
     const list = new RangeList(Number.POSITIVE_INFINITY, end)
     for (const offset of Float64Array.from(offsets).sort()) list.add(offset, offset + 1)
     return list.ranges

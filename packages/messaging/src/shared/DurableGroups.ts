@@ -8,7 +8,7 @@ import { isTransferHolder } from "./GroupOverflow.js"
 import type { GroupStore } from "./GroupStore.js"
 import { groupBacklogOf, writeCostOf } from "../log/FeedBacklog.js"
 import type { FeedReader, LogFeed } from "../log/LogFeed.js"
-import { growthBetween, isWorthSaving } from "../log/LogGrowth.js"
+import { heldMessagesPerRecord, isWorthSaving } from "../log/LogGrowth.js"
 import type { MessageLog } from "../log/MessageLog.js"
 import type { SharedGroup, SharedStrategy } from "../subscribers/SharedGroup.js"
 
@@ -104,11 +104,12 @@ export class DurableGroups {
 
   /** Returns false if the log has grown too little since the last `saveAll`. */
   saveAllIfCheap(): boolean {
-    const { log } = this.space
+    const growth = this.space.log.growthSince(this.savedEnds)
     let cost = 0
-    for (const feed of this.feedsByGroup.values()) cost += writeCostOf(feed)
-    const ends = log.counts.map((_, source) => log.dispatched(source))
-    if (!isWorthSaving(growthBetween(this.savedEnds, ends), cost)) return false
+    for (const [group, feed] of this.feedsByGroup) {
+      cost += writeCostOf(feed) + (group.outstandingCount + feed.queuedCount) / heldMessagesPerRecord
+      if (!isWorthSaving(growth, cost)) return false
+    }
     this.saveAll()
     return true
   }

@@ -177,6 +177,11 @@ export class SharedGroup implements MessageGroup {
     return this.feed.isCurrent === false || (this.early?.waitingCount ?? 0) > 0 || this.returned.some(({ length }) => length > 0)
   }
 
+  /** The logged messages that it has given out and that are not settled. A snapshot lists each of them. */
+  get outstandingCount(): number {
+    return this.ledgers.reduce((count, { outstandingCount }) => count + outstandingCount, 0)
+  }
+
   /** Whether every message for it has been settled. */
   get isDrained(): boolean {
     const isBusy = this.uncommittedCount > 0 || this.hasLoggedBacklog || this.overflow?.isResolving === true

@@ -5,7 +5,7 @@
  * stored backlog. A progress record without a backlog therefore says that nothing waits there, and an idle session needs no write.
  *
  * Three rules keep the invariant through a crash between any two writes:
- * - Every progress record covers the log at least up to the backlog end that is durable (`LogFeed.backlog`).
+ * - Every progress record covers the log at least up to the backlog end that is durable (`sessionBacklogOf`).
  * - A session is marked when a message begins to wait for it, or when the count after a restart finds one.
  * - A later backlog end is noted only once that count is complete. It is stored after the progress of all sessions that were marked by then.
  *
