@@ -8,13 +8,22 @@ import { storageFull, type TenantAccount } from "@effectmq/security/accounts/cor
 export class MirrorQuota {
   /** The mean size of the records that were copied last. Until there are any, they are taken to be small. */
   private recordBytes = 16
+  /** When the debt is paid that the mirror found first after its last copy. It is on the monotonic clock. */
+  private turnAtMs: number | undefined
 
   /** `account` returns undefined in a composition without quotas. */
   constructor(private readonly account: () => TenantAccount | undefined) {}
 
-  /** How long the tenant's rates forbid another fetch. */
+  /**
+   * How long the tenant's rates forbid another fetch. The mirror does not wait for publishes that arrive after it, because busy publishers
+   * keep a rate in debt for ever, and the source would delete records before they are copied.
+   */
   waitMs(): number {
-    return this.account()?.rate.take(systemTime.nowMs(), 0, 0) ?? 0
+    const debtMs = this.account()?.rate.take(systemTime.nowMs(), 0, 0) ?? 0
+    if (debtMs === 0) return 0
+    const nowMs = systemTime.uptimeMs()
+    this.turnAtMs ??= nowMs + debtMs
+    return Math.min(debtMs, Math.max(0, this.turnAtMs - nowMs))
   }
 
   /** About one second of the tenant's rates. A larger response would hold up the tenant's other publishers for longer. */
@@ -34,6 +43,7 @@ export class MirrorQuota {
     if (account === undefined || count === 0) return
     const bytes = batches.reduce((sum, { length }) => sum + length, 0)
     this.recordBytes = bytes / count
+    this.turnAtMs = undefined
     account.received(count, bytes)
     account.stored(bytes)
     if (account.rate.take(systemTime.nowMs(), count, bytes) > 0) account.counts.throttledPublishes += count

@@ -160,7 +160,10 @@ export class Production {
 
   private cancel(): void {
     this.isCancelled = true
-    if (this.answer.isBlocking) noteDropped(this.call, 1)
+    if (!this.answer.isBlocking) return
+    noteDropped(this.call, 1)
+    // The batches that were appended so far count, or a producer would escape its rates by closing its connection.
+    this.throttle()
   }
 
   private proceed(): void {
@@ -198,12 +201,15 @@ export class Production {
   /** Clients that publish more than they or their tenant may have to wait; they are told, and not read from meanwhile. */
   private throttle(): void {
     const { client, session } = this.call
-    this.received.value += this.recordCount
-    if (this.recordCount === 0) return
-    const byRate = client.rate?.unlimited === false ? client.rate.take(systemTime.nowMs(), this.recordCount, this.bytes) : 0
-    const byQuota = Math.ceil(client.takeBytes("producer_byte_rate", this.call.clientId, this.bytes))
-    client.account?.received(this.recordCount, this.bytes)
-    if (byRate > 0 && client.account !== undefined) client.account.counts.throttledPublishes += this.recordCount
+    const { bytes, recordCount } = this
+    if (recordCount === 0) return
+    this.recordCount = 0
+    this.bytes = 0
+    this.received.value += recordCount
+    const byRate = client.rate?.unlimited === false ? client.rate.take(systemTime.nowMs(), recordCount, bytes) : 0
+    const byQuota = Math.ceil(client.takeBytes("producer_byte_rate", this.call.clientId, bytes))
+    client.account?.received(recordCount, bytes)
+    if (byRate > 0 && client.account !== undefined) client.account.counts.throttledPublishes += recordCount
     // Clients pause by themselves for this time, and would not notice that the limit is raised.
     this.throttleTimeMs = Math.max(Math.min(byRate, announcedThrottleMsMax), byQuota)
     if (byRate > 0) session.restFor(byRate, client.rate)
