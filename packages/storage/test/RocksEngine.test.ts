@@ -17,12 +17,16 @@ import { captureAlone, IsDeletedShard } from "@effectmq/storage/ports/EngineBack
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { afterAll, afterEach, expect, it, vi } from "vitest"
-import { encodeShard, shardKey, shardKeys } from "../src/engines/rocks/RocksKeys.js"
+import { afterAll, afterEach, expect, it, onTestFinished, vi } from "vitest"
+import { encodeShard, shardKey, shardKeys, syncKeys } from "../src/engines/rocks/RocksKeys.js"
+import type { Reserve } from "../src/disk/DiskReserve.js"
+import { RocksErasure } from "../src/engines/rocks/RocksErasure.js"
 import { loadShards } from "../src/engines/rocks/RocksLoad.js"
 import { RocksLog } from "../src/engines/rocks/RocksLog.js"
+import { scan } from "../src/engines/rocks/RocksReads.js"
 import type { RocksShard } from "../src/engines/rocks/RocksShard.js"
-import type { RocksStore } from "../src/engines/rocks/RocksStore.js"
+import { RocksStore } from "../src/engines/rocks/RocksStore.js"
+import { markerOf } from "../src/moves/MoveMarker.js"
 import { suite } from "@effectmq/testing/EngineSuite"
 import { append, plainOptions, readAll, type Running, run, start } from "./Support.js"
 
@@ -180,6 +184,69 @@ it("erases a removed tenant after a restart, and lets a backup finish first", as
   await erased(directory)
   expect(filesWith(directory, "secret of acme")).toEqual([])
   expect(await readAll(kept)).toHaveLength(21)
+})
+
+it("asks for the erasure of a removed tenant of which an interrupted move has left a marker", async () => {
+  const directory = temporary()
+  running = await start(RocksEngine.layer({ directory }))
+  await run(running.engine.open(markerOf({ tenant: "acme~2", topic: "orders", partition: 0 }), plainOptions))
+  await addAndRemoveTenant(running)
+  expect(isErased(directory)).toBe(false)
+})
+
+/** An open database that has only its count of synced writes. */
+const openLog = async (reserve?: Pick<Reserve, "freeBytes" | "roomBytes">) => {
+  const directory = temporary()
+  const store = await RocksStore.open({ directory, cacheBytes: 1024 * 1024 })
+  const log = new RocksLog(store, { ...small, gatheredBytesMax: 4096, syncIntervalMs: 100 }, () => 0, reserve as Reserve)
+  onTestFinished(() => log.close())
+  await log.settled()
+  return { directory, erasure: new RocksErasure(log, directory), log, store }
+}
+
+it("exchanges the database for its copy while there are more readers than threads", async () => {
+  const { erasure, store } = await openLog()
+  let isReading = true
+  const readers = Array.from({ length: 64 }, async () => {
+    while (isReading) await scan(store, syncKeys, () => true)
+  })
+  onTestFinished(() => void (isReading = false))
+  await erasure.erase()
+  isReading = false
+  expect(await Promise.all(readers)).toHaveLength(64)
+})
+
+it("gives up a copy that waits for a backup when the disk fills up, also without a reserve", async () => {
+  const reserve = { freeBytes: 1e9, roomBytes: Number.POSITIVE_INFINITY }
+  const { directory, erasure, log, store } = await openLog(reserve)
+  const backup = store.iterator(syncKeys)
+  const erasing = erasure.erase()
+  await vi.waitUntil(() => existsSync(join(directory, "copy", "CURRENT")), { timeout: 20_000 })
+  reserve.freeBytes = 0
+  await expect(erasing).rejects.toThrow("no room")
+  await backup.close()
+  expect(existsSync(join(directory, "copy"))).toBe(false)
+  await log.settled()
+})
+
+it("keeps serving if the folder for the former files cannot be created", async () => {
+  const { directory, erasure, log, store } = await openLog()
+  const backup = store.iterator(syncKeys)
+  const erasing = erasure.erase()
+  await vi.waitUntil(() => existsSync(join(directory, "copy", "CURRENT")), { timeout: 20_000 })
+  writeFileSync(join(directory, "replaced"), "")
+  await backup.close()
+  await expect(erasing).rejects.toThrow("EEXIST")
+  await log.settled()
+  await erasure.erase()
+})
+
+it("makes no second copy for a request that a running copy serves", async () => {
+  const { erasure, store } = await openLog()
+  const rebuild = vi.spyOn(store, "rebuild")
+  await erasure.request()
+  await Promise.all([erasure.erase(), erasure.eraseIfDue()])
+  expect(rebuild).toHaveBeenCalledOnce()
 })
 
 it("opens a whole database after a crash at any step of the exchange for its copy", async () => {

@@ -5,7 +5,6 @@
 import { existsSync } from "node:fs"
 import { readdir, readFile, rm } from "node:fs/promises"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
@@ -42,7 +41,7 @@ const copiedValue = (key: Buffer, value: Buffer, emptied: Emptied): Buffer | und
 const nextFile = async (iterator: RocksIterator, number: number, emptied: Emptied): Promise<BackupFile | undefined> => {
   const writes = new RocksWrites()
   for (let bytes = 0; bytes < fileBytes;) {
-    const rows = await inThreadPool("read", () => iterator.nextv(rowsPerRead))
+    const rows = await iterator.nextv(rowsPerRead)
     if (rows.length === 0) break
     for (const [key, stored] of rows) {
       const value = copiedValue(key, stored, emptied)

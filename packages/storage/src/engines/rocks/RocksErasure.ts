@@ -47,10 +47,13 @@ export class RocksErasure {
     const { log } = this
     const [requestCount, beganMs] = [this.#requestCount, log.now()]
     const checkRoom = (neededBytes = 0) => {
-      if ((log.reserve?.roomBytes ?? Number.POSITIVE_INFINITY) <= neededBytes)
+      // The room is infinite if the reserve is turned off.
+      if (log.reserve !== undefined && Math.min(log.reserve.roomBytes, log.reserve.freeBytes) <= neededBytes)
         throw new Error("the disk has no room for a copy of the database")
     }
     let restMsMin = retryMs
+    // The periodic check must not queue a second copy behind that of a key rotation.
+    this.#notBeforeMs = Number.POSITIVE_INFINITY
     try {
       await log.settled()
       checkRoom(log.shardsByName.values().reduce((sum, { bytes }) => sum + bytes, 0))

@@ -59,9 +59,14 @@ export const finishExchange = async (directory: string): Promise<void> => {
   await move([current], at(incoming), directory)
 }
 
-/** Both databases must be closed, and the copy must be complete and synced. */
-export const exchangeForCopy = async (directory: string): Promise<void> => {
+/** Creates the folder for the former files. The database may be open. */
+export const prepareExchange = async (directory: string): Promise<void> => {
   await mkdir(join(directory, replaced))
+  await NodeDisk.make.syncDirectory(directory)
+}
+
+/** Follows `prepareExchange`. Both databases must be closed, and the copy must be complete and synced. */
+export const exchangeForCopy = async (directory: string): Promise<void> => {
   await move([current], directory, join(directory, replaced))
   await finishExchange(directory)
 }

@@ -18,6 +18,7 @@ import { definiteError } from "../../WriteOutcome.js"
 import { rollMsOf } from "../../compaction/CompactionPolicy.js"
 import { removedError } from "../../shards/BaseShard.js"
 import type { EngineWitness } from "../../disk/EngineWitness.js"
+import { isMarker } from "../../moves/MoveMarker.js"
 import { guard } from "../../shards/guard.js"
 import { retentionCut } from "../../shards/Retention.js"
 import { batchKey, encodeRun, encodeShard, encodeSyncCount, type Run, runKey, shardKey, syncKey } from "./RocksKeys.js"
@@ -68,6 +69,7 @@ export class RocksLog implements RocksHost, ProcessCache {
   witness: EngineWitness | undefined
   error: StorageError | undefined
   gatheredBytes = 0
+  /** The markers of moves are not counted. They have no records, and an interrupted move can leave one behind. */
   readonly #shardCountsByTenant = new Map<string, number>()
   #entries: Array<RocksEntry> = []
   /** Shards that are new or whose start has moved. */
@@ -126,10 +128,11 @@ export class RocksLog implements RocksHost, ProcessCache {
 
   /** Whether the shard exists, and its tenant has no other one in any shard group. */
   isLastOfTenant(id: ShardId): boolean {
-    return this.#shardCountsByTenant.get(tenantOf(id)) === 1 && this.shardsByName.has(shardIdToString(id))
+    return !isMarker(id) && this.#shardCountsByTenant.get(tenantOf(id)) === 1 && this.shardsByName.has(shardIdToString(id))
   }
 
   #count(id: ShardId, change: number): void {
+    if (isMarker(id)) return
     const count = (this.#shardCountsByTenant.get(tenantOf(id)) ?? 0) + change
     if (count === 0) this.#shardCountsByTenant.delete(tenantOf(id))
     else this.#shardCountsByTenant.set(tenantOf(id), count)

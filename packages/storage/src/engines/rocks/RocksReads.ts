@@ -1,7 +1,6 @@
 /**
  * Reads of the database. They run on threads of the pool; each sees the database as it was when it began.
  */
-import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
@@ -24,7 +23,7 @@ export const scan = async (
   const iterator = database.iterator({ highWaterMarkBytes: pieceBytes, ...range })
   try {
     for (;;) {
-      const rows = await inThreadPool("read", () => iterator.nextv(pieceCount))
+      const rows = await iterator.nextv(pieceCount)
       if (rows.length === 0) return true
       for (const [key, value] of rows) if (!visit(key, value)) return false
     }
@@ -37,7 +36,7 @@ export const scan = async (
 export const readStep = async (database: RocksReader, from: Buffer) => {
   const iterator = database.iterator({ gte: from, lt: Buffer.of(0xff), highWaterMarkBytes: pieceBytes / 2 })
   try {
-    const rows = await inThreadPool("read", () => iterator.nextv(pieceCount))
+    const rows = await iterator.nextv(pieceCount)
     const last = rows.at(-1)
     return { rows, next: last && Buffer.concat([last[0], Buffer.of(0)]) }
   } finally {

@@ -6,8 +6,10 @@
  * - Writes, the steps of a copy and the exchange take turns. During a copy each write goes to both databases, so they agree at its end.
  * - A failure before the exchange costs only the copy.
  * - A database is never closed under an iterator.
+ * - A read that waits for the exchange holds no place in the thread pool, because the exchange waits for reads that need one.
  */
 import { setTimeout as sleep } from "node:timers/promises"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import {
   type OpenRocks,
   openRocks,
@@ -16,7 +18,7 @@ import {
   type RocksIterator,
   type RocksReader
 } from "./RocksDatabase.js"
-import { copyFolderOf, exchangeForCopy, finishExchange, removeLeftovers } from "./RocksFolder.js"
+import { copyFolderOf, exchangeForCopy, finishExchange, prepareExchange, removeLeftovers } from "./RocksFolder.js"
 import { syncKey } from "./RocksKeys.js"
 import { readStep } from "./RocksReads.js"
 import { RocksWrites } from "./RocksWrites.js"
@@ -96,7 +98,7 @@ export class RocksStore implements RocksReader {
     })
   }
 
-  /** Replaces the database with a copy of its rows. `checkRoom` runs before each step, and throws to give the copy up. */
+  /** Replaces the database with a copy of its rows. `checkRoom` runs repeatedly until the exchange, and throws to give the copy up. */
   rebuild(checkRoom: () => void): Promise<void> {
     const rebuilding = this.#rebuilding.then(() => this.#rebuild(checkRoom))
     this.#rebuilding = rebuilding.catch(() => undefined)
@@ -118,7 +120,7 @@ export class RocksStore implements RocksReader {
   #iteratorNow(range: RangeOptions): RocksIterator {
     const inner = this.#open.database.iterator(range)
     const iterator: RocksIterator = {
-      nextv: (count) => inner.nextv(count),
+      nextv: (count) => inThreadPool("read", () => inner.nextv(count)),
       close: () => inner.close().finally(() => this.#iterators.delete(iterator))
     }
     this.#iterators.add(iterator)
@@ -145,13 +147,14 @@ export class RocksStore implements RocksReader {
         // The clients' writes keep at least half of the time.
         await sleep(performance.now() - beganMs)
       }
-      do await this.#outliveIterators(copy)
+      do await this.#outliveIterators(copy, checkRoom)
       while (!(await this.#inTurn(() => this.#exchange(copy))))
     } catch (error) {
       // The copy may be the only whole database now.
       if (this.#isBroken) throw error
       this.#copy = undefined
-      await this.#inTurn(() => closeRocks(copy))
+      // On a full disk the copy may fail to close, and its files must go all the same.
+      await this.#inTurn(() => closeRocks(copy)).catch(() => undefined)
       await removeLeftovers(directory)
       throw error
     }
@@ -161,18 +164,19 @@ export class RocksStore implements RocksReader {
   /** Returns the key at which the next step begins, or undefined after the last row. */
   async #copyStep(copy: Copy, from: Buffer, sync: boolean): Promise<Buffer | undefined> {
     this.#checkCopy(copy)
-    const { next, rows } = await readStep(this.#open.database, from)
+    const { next, rows } = await readStep({ iterator: (range) => this.#iteratorNow(range) }, from)
     const writes = new RocksWrites()
     for (const [key, value] of rows) writes.put(key, value)
     await copy.writer.write(writes.encode(), sync)
     return next
   }
 
-  /** Waits for the iterators that are open now. That of a backup can last for hours. */
-  async #outliveIterators(copy: Copy): Promise<void> {
+  /** Waits for the iterators that are open now. That of a backup can last for hours, in which the copy keeps growing. */
+  async #outliveIterators(copy: Copy, checkRoom: () => void): Promise<void> {
     const earlier = new Set(this.#iterators)
     for (let waitMs = pollMs; !earlier.isDisjointFrom(this.#iterators); waitMs = Math.min(2 * waitMs, drainMs)) {
       this.#checkCopy(copy)
+      checkRoom()
       await sleep(waitMs)
     }
   }
@@ -188,8 +192,11 @@ export class RocksStore implements RocksReader {
         await sleep(pollMs)
       }
       this.#copy = undefined
+      // These two steps can fail on a full disk, so they come while the database still serves.
+      await closeRocks(copy)
+      await prepareExchange(this.options.directory)
       this.#isBroken = true
-      await Promise.all([closeRocks(copy), closeRocks(this.#open)])
+      await closeRocks(this.#open)
       await exchangeForCopy(this.options.directory)
       this.#open = await openRocks(this.options)
       this.#isBroken = false
