@@ -26,7 +26,7 @@ import { RocksLog } from "../src/engines/rocks/RocksLog.js"
 import { scan } from "../src/engines/rocks/RocksReads.js"
 import type { RocksShard } from "../src/engines/rocks/RocksShard.js"
 import { RocksStore } from "../src/engines/rocks/RocksStore.js"
-import { markerOf } from "../src/moves/MoveMarker.js"
+import { markerOf } from "../src/shards/MoveMarker.js"
 import { suite } from "@effectmq/testing/EngineSuite"
 import { append, plainOptions, readAll, type Running, run, start } from "./Support.js"
 
