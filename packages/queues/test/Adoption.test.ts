@@ -167,17 +167,6 @@ const withStandby = async () => {
   return { active, cluster, standby }
 }
 
-it("holds up a planned move only briefly for consumers that keep their deliveries", async () => {
-  const cluster = new Cluster()
-  const nodes = [await cluster.join(), await cluster.join()]
-  for (const id of [1, 2]) cluster.owned.publish(messageOf(id), cluster, id)
-  for (let step = 0; step < 10; step++) await cluster.step()
-  expect([nodes.map(({ consumer }) => consumer.ids), cluster.server.isBusy]).toEqual([[[1], [2]], true])
-  cluster.time.advance(50)
-  for (let step = 0; step < 10; step++) await cluster.step()
-  expect(cluster.server.isBusy).toBe(false)
-})
-
 it.each(["a broken session", "a new owner"])(
   "keeps the active consumer, its messages and its prefetch through %s",
   async (event) => {

@@ -41,8 +41,6 @@ export class LinkedWorld extends QueueWorld {
   }
   readonly server = new QueueServer(this.serverPorts)
   isMoving = false
-  /** The frames that `link` has sent to the server. */
-  sentCount = 0
   readonly link = new QueueLink({
     turns: this.turns,
     pressure: this.pressure,
@@ -56,10 +54,7 @@ export class LinkedWorld extends QueueWorld {
         peerNodeId: index,
         peerAddress: "",
         saturated: false,
-        send: (frame: Uint8Array) => {
-          if (index === 0) this.sentCount++
-          if (this.ends === ends) this.frames.push(() => ends[index]?.onFrame(frame))
-        },
+        send: (frame: Uint8Array) => void (this.ends === ends && this.frames.push(() => ends[index]?.onFrame(frame))),
         close: () => {}
       })
       this.ends = ends

@@ -42,11 +42,10 @@ export class Wire<Out, In> implements NodeLinkHandler {
   private frame: Buffer = noFrame
   private receivedAtMs = 0
   private isFlushDue = false
-  private isGathering = false
 
   constructor(
     private readonly stream: NodeLink,
-    private readonly time: Pick<Time, "afterTick" | "nowMs">,
+    private readonly time: Pick<Time, "nowMs">,
     private readonly handler: WireHandler<In>,
     /** A control message that does not match it ends the link. */
     private readonly schema = Schema.Unknown as Schema.Codec<In>
@@ -56,26 +55,13 @@ export class Wire<Out, In> implements NodeLinkHandler {
     return this.stream.saturated
   }
 
-  /** The caller writes the operation's fields at once. It is sent, behind all earlier operations, when the current task has ended. */
+  /** The caller writes the operation's fields at once. */
   begin(operation: number): ByteWriter {
+    if (this.writer.position >= batchBytesMax) this.flush()
     if (!this.isFlushDue) {
       this.isFlushDue = true
       queueMicrotask(this.flushDue)
     }
-    return this.append(operation)
-  }
-
-  /** As `begin`, but the operation may wait for the end of the tick. The input of all clients in that tick then shares one frame. */
-  gather(operation: number): ByteWriter {
-    if (!this.isGathering) {
-      this.isGathering = true
-      this.time.afterTick(this.flushGathered)
-    }
-    return this.append(operation)
-  }
-
-  private append(operation: number): ByteWriter {
-    if (this.writer.position >= batchBytesMax) this.flush()
     this.writer.uint8(operation)
     return this.writer
   }
@@ -206,11 +192,6 @@ export class Wire<Out, In> implements NodeLinkHandler {
 
   private readonly flushDue = (): void => {
     this.isFlushDue = false
-    this.flush()
-  }
-
-  private readonly flushGathered = (): void => {
-    this.isGathering = false
     this.flush()
   }
 

@@ -11,7 +11,6 @@ import type { QueueMessage } from "../../messages/QueueMessage.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { Wire, type WireHandler } from "../Wire.js"
 import type { WritePressure } from "../../scheduling/WritePressure.js"
-import { LateCredits } from "./LateCredits.js"
 import { FanOut, type LinkedPublish, type PublishIds } from "./LinkedPublish.js"
 import type { Call } from "../LinkTypes.js"
 import { type DeliverySession, type LinkedConsumer, LinkedDelivery, type OpenDeliveries } from "./OpenDeliveries.js"
@@ -38,7 +37,6 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   readonly consumers = new Map<number, LinkedConsumer>()
   /** Cancelled consumers whose deliveries the queue can still time out. */
   readonly formerConsumers = new Map<number, LinkedConsumer>()
-  readonly lateCredits: LateCredits
   /** The epoch of the server's shard group, if the session is resumable. */
   ownerEpoch: number | undefined
   isGreeted = false
@@ -59,7 +57,6 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     private readonly owner: SessionOwner
   ) {
     this.wire = new Wire(stream, time, this, QueueNotice)
-    this.lateCredits = new LateCredits(time)
   }
 
   publish(handle: number, publish: LinkedPublish): void {
@@ -71,8 +68,8 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     publish.bytes = (isCopy ? 0 : message.sizeBytes) + publishBytes
     this.sent.push(publish)
     this.pressure.add(publish.bytes)
-    if (publish.isRepeat || message.mayBeRepeat) this.wire.gather(QueueOperation.repeat)
-    const writer = this.wire.gather(isCopy ? QueueOperation.copy : QueueOperation.sourced)
+    if (publish.isRepeat || message.mayBeRepeat) this.wire.begin(QueueOperation.repeat)
+    const writer = this.wire.begin(isCopy ? QueueOperation.copy : QueueOperation.sourced)
     writer.bytes(sourceId === undefined ? ids.bytesOf(publish.number) : Buffer.from(sourceId, "latin1"))
     writer.varlong(handle)
     if (!isCopy) this.wire.writeMessage(message)

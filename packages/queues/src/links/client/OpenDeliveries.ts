@@ -122,7 +122,7 @@ export class OpenDeliveries {
     const { wire } = queue === undefined ? delivery.session : (this.session as DeliverySession)
     delivery.settlement = settlement
     if (!wire.isClosed && !delivery.isLost) {
-      const writer = wire.gather(QueueOperation.settle)
+      const writer = wire.begin(QueueOperation.settle)
       writer.varlong(settlement)
       writer.varlong(delivery.id)
     }
@@ -219,8 +219,7 @@ export class OpenDeliveries {
     this.settledSinceRequest = 0
     const answered = (answer: QueueAnswer | undefined): void => {
       const unfinished = new Set(answer?.unfinished)
-      let kept = this.confirming
-      if (answer?.isDone === true) kept = unfinished.size === 0 ? [] : kept.filter(({ id }) => unfinished.has(id))
+      const kept = answer?.isDone === true ? this.confirming.filter(({ id }) => unfinished.has(id)) : this.confirming
       if (answer?.isDone === true && this.claimsById.size > 0)
         for (const delivery of this.confirming) if (!unfinished.has(delivery.id)) this.close(delivery)
       this.settled = kept.concat(this.settled)

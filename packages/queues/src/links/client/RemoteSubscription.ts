@@ -7,15 +7,12 @@ import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { ConsumeOptions, Consumer, Subscription } from "../../Queue.js"
 import type { QueueMessage } from "../../messages/QueueMessage.js"
 import type { Turns, TurnTaker } from "../../scheduling/Turns.js"
-import type { Creditor } from "./LateCredits.js"
 import type { LinkSession } from "./LinkSession.js"
 import type { LinkedConsumer, DeliveringQueue, LinkedDelivery, OpenDeliveries } from "./OpenDeliveries.js"
 
 const aheadCountMax = 4096
 /** What the consumers of a link may have waiting together, and the least and most of each. */
 const aheadBytes = { all: 32 * 1024 * 1024, min: 4096, max: 1024 * 1024 }
-/** New credit can wait while the queue still has this share of a full one. */
-const ampleShare = 3 / 4
 
 export interface RemoteSubscriptionOwner extends DeliveringQueue {
   readonly turns: Turns
@@ -23,7 +20,7 @@ export interface RemoteSubscriptionOwner extends DeliveringQueue {
   left(subscription: RemoteSubscription): void
 }
 
-export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker, Creditor {
+export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker {
   position: number | undefined = undefined
   hasTimedOut = false
   private session: LinkSession | undefined
@@ -64,7 +61,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
       if (!answer.isDone && this.isAccepted !== undefined) this.cancelled("deleted")
       else this.accepted(answer.isDone)
     })
-    this.giveCredit("now")
+    this.giveCredit()
   }
 
   /** Continues in a new session. Returns undefined if no owner has given the subscription a rank. */
@@ -120,7 +117,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   whenDrained(callback: () => void): void {
     const { session, takenCount } = this
     if (session === undefined) return this.owner.turns.add({ takeTurn: callback })
-    this.giveCredit("now")
+    this.giveCredit()
     session.call({ is: "drain", consumer: this.number }, () => {
       this.takeTurn()
       const wantsMore = this.takenCount > takenCount && (this.consumer.creditLeft?.() ?? 0) > 0
@@ -140,7 +137,6 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
 
   settled(delivery: LinkedDelivery): void {
     this.heldCount--
-    if (this.toldCount < this.takenCount) this.session?.lateCredits.give(this)
     if (this.earlierCount > 0) {
       if (delivery.session !== this.session) this.earlierCount--
       this.resume()
@@ -160,8 +156,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   takeTurn(): void {
     this.isMarked = false
     while (this.waiting.length > 0 && this.consumer.hasRoom()) this.hand(this.waiting.shift() as LinkedDelivery)
-    // Without acknowledgements, the credit is what settles the deliveries.
-    this.giveCredit(this.options.noAck ? "now" : "if-needed")
+    this.giveCredit()
   }
 
   cancel(isLost?: boolean): void {
@@ -196,32 +191,20 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.consumer.deliver(message, delivery.deliveryCount > 0, noAck ? undefined : delivery)
   }
 
-  giveLateCredit(): void {
-    this.giveCredit("at-end-of-tick")
-  }
-
-  /** Reports the deliveries that the consumer has taken, and how many more the queue may send. */
-  private giveCredit(when: "now" | "at-end-of-tick" | "if-needed"): void {
+  private giveCredit(): void {
     const { session } = this
     if (session === undefined) return
     const share = Math.floor(aheadBytes.all / session.consumers.size)
     const { prefetch } = this.options
     // The queue applies the prefetch, but may not know the deliveries of earlier sessions.
     const room = this.earlierCount > 0 && prefetch > 0 ? Math.min(aheadCountMax, prefetch - this.heldCount) : aheadCountMax
-    const count = Math.max(0, Math.min(room, this.consumer.creditLeft?.() ?? room))
-    const bytes = Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
-    const countLimit = this.takenCount + count
-    const bytesLimit = this.takenBytes + bytes
+    const countLimit = this.takenCount + Math.max(0, Math.min(room, this.consumer.creditLeft?.() ?? room))
+    const bytesLimit = this.takenBytes + Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
     if (this.takenCount === this.toldCount && countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
-    // If the consumer itself limits the count, the queue must hear of each change at once.
-    const hasAmpleCount = count === aheadCountMax && this.countLimit - this.takenCount >= ampleShare * count
-    const hasAmpleBytes = this.bytesLimit - this.takenBytes >= ampleShare * bytes
-    if (when === "if-needed" && hasAmpleCount && hasAmpleBytes) return session.lateCredits.add(this)
     this.toldCount = this.takenCount
     this.countLimit = countLimit
     this.bytesLimit = bytesLimit
-    const { wire } = session
-    const writer = when === "at-end-of-tick" ? wire.gather(QueueOperation.credit) : wire.begin(QueueOperation.credit)
+    const writer = session.wire.begin(QueueOperation.credit)
     for (const value of [this.number, this.takenCount, countLimit, bytesLimit]) writer.varlong(value)
   }
 }
