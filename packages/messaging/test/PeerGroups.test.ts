@@ -3,6 +3,7 @@
  */
 import { afterEach, beforeEach, expect, it } from "vitest"
 import type { TenantPeers } from "../src/cluster/TenantPeers.js"
+import { Message } from "../src/messages/Message.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster
@@ -25,6 +26,15 @@ const shares = async (publish: (index: number) => void, prepare = () => {}) => {
 
 it("take turns although each message has another topic", async () => {
   expect(await shares((index) => cluster.publish(1, `jobs/${index}`, "x"))).toEqual([4, 4])
+})
+
+it("use one turn for a message that is published under two spellings of its routing key", async () => {
+  const publishBoth = () => {
+    const later = new Message("jobs/a.b", Buffer.from("x"), 0, 1, 1, false, { earlierTopics: ["jobs/a/b"] }, 0, 0, "", undefined)
+    cluster.publish(1, "jobs/a/b", "x")
+    cluster.space(1).publish(later)
+  }
+  expect(await shares(publishBoth)).toEqual([4, 4])
 })
 
 it("prepare their choices once for all topics of a fleet", async () => {

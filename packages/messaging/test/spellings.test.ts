@@ -4,7 +4,8 @@
 import { expect, it } from "vitest"
 import { ForwardFrameBuilder, readForwardFrame } from "../src/cluster/forwarding/ForwardFrame.js"
 import { Message, type QoS } from "../src/messages/Message.js"
-import { settled, TestSubscriber, World } from "./support/World.js"
+import { addStandIn } from "../src/space/StandIn.js"
+import { newShards, settled, TestSubscriber, World } from "./support/World.js"
 
 const topics = ["a/b/c", "a.b/c", "a/b.c"]
 
@@ -50,6 +51,18 @@ it.each([
     expect(subscribers.map(({ received }) => received.toSorted())).toEqual(wanted.map(([_, topics]) => topics.toSorted()))
     expect(member.received).toEqual(["a/b/c"])
   })
+})
+
+it("is logged under each topic for the subscribers that a restart has not rebuilt yet", async () => {
+  const world = World.make({ shards: newShards() })
+  const release = addStandIn(world.space)
+  world.restored()
+  const before = world.space.log.ends()
+  for (const copy of copiesOf(1)) world.space.publish(copy)
+  world.commit()
+  const rebuilt = new TestSubscriber(world, "rebuilt", true).subscribe("a/b.c", { since: before }).follow(before)
+  release()
+  await settled(world, () => expect(rebuilt.received).toEqual(["a/b.c"]))
 })
 
 it("reaches each binding once", () => {

@@ -1,4 +1,5 @@
 /** What users may have of each other's sessions, and what becomes of a client whose rights change. */
+import { Message } from "@effectmq/messaging/messages/Message"
 import { intersects } from "@effectmq/security/acl/core/FilterRelation"
 import type { RightsChange } from "@effectmq/security/core/RightsChange"
 import { guardedAuthorizer } from "@effectmq/security/login/guardedAuthorizer"
@@ -278,6 +279,35 @@ describe("a subscription that is allowed in part", () => {
     for (const [at, topic] of ["secret/1", "open/1", "secret/2"].entries())
       publisher.publish(topic, topic, { qos: 1, messageId: at + 1 })
     expect(payloads((await world.crash()).connect("r", persistent))).toEqual(["open/1"])
+  })
+
+  describe.each([
+    { rights: "in part", make: partly, wanted: "open/a.b" },
+    { rights: "in full", make: () => MqttWorld.make(), wanted: "open.a/b" }
+  ])("gets the first readable spelling of a routing key, with rights $rights", ({ make, wanted }) => {
+    const topics = ["open.a/b", "open/a.b", "open/a/b"]
+
+    it.each([
+      { qos: 0, state: "online" },
+      { qos: 1, state: "online" },
+      { qos: 1, state: "offline" },
+      { qos: 1, state: "crashed" }
+    ] as const)("at QoS $qos, $state", async ({ qos, state }) => {
+      const world = await make()
+      const reader = world.connect("r", persistent)
+      reader.subscribe("#", { qos })
+      if (state !== "online") reader.cut()
+      for (const [at, topic] of topics.entries()) {
+        const properties = at === 0 ? undefined : { earlierTopics: topics.slice(0, at) }
+        const bytes = Buffer.from(topic)
+        world.tenant.space.publish(
+          new Message(topic, bytes, 0, bytes.length, qos, false, properties, 0, 0, "exchange", undefined)
+        )
+      }
+      world.settle()
+      const later = state === "crashed" ? await world.crash() : world
+      expect(payloads(state === "online" ? reader : later.connect("r", persistent))).toEqual([wanted])
+    })
   })
 
   it("is refused if it is shared", async () => {

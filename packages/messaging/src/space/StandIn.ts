@@ -45,6 +45,8 @@ export const addStandIn = (space: TenantSpace, subscriberCount = 0): (() => void
     online: false,
     capacity: 0,
     readsAgain: false,
+    // The missing subscribers may have any filter, so every spelling of a routing key must be logged.
+    mayRead: () => false,
     deliver: () => {},
     deliverLogged: () => {}
   }

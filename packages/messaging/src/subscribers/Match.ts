@@ -13,7 +13,7 @@ export const isLogged = (match: Match): boolean => isStored(match.subscriber, ma
 /** Whether the option No Local keeps the message from the subscriber [MQTT-3.8.3-3], or it has had the message under another topic. */
 export const isWithheld = (match: Match, message: Message): boolean =>
   (match.noLocal && match.subscriber.clientId === message.publisher) ||
-  (message.earlierTopics !== undefined && wereAllReached(message, match.filters))
+  (message.earlierTopics !== undefined && wereAllReached(message, match.filters, match.subscriber))
 
 /** What one subscription alone comes to. */
 export const matchOf = (subscriber: Subscriber, subscription: Subscription, group: MessageGroup | undefined): Match => ({

@@ -4,6 +4,7 @@
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message, QoS } from "../messages/Message.js"
 export type { QoS } from "../messages/Message.js"
+import type { TopicReader } from "../messages/spellings.js"
 import type { Holder } from "./GroupSnapshot.js"
 
 /** One subscription as routing knows it. */
@@ -40,7 +41,7 @@ export interface MessageGroup {
 /** What routing found for one subscriber and topic: its overlapping subscriptions made one [MQTT-3.3.4-2]. */
 export interface Match {
   readonly subscriber: Subscriber
-  /** Those of the subscriptions. A single one is not in a list, which saves memory. */
+  /** The filters of the subscriptions. A single filter is not in a list, which saves memory. */
   readonly filters: string | ReadonlyArray<string>
   /** The highest granted QoS of the overlapping subscriptions. */
   readonly qos: QoS
@@ -80,7 +81,7 @@ export interface MemberBacklog {
   readonly roomCount: number
 }
 
-export interface Subscriber {
+export interface Subscriber extends TopicReader {
   readonly clientId: string
   /** True where QoS 1 and 2 messages for it must be in the log before they are acknowledged. */
   readonly durable: boolean

@@ -125,6 +125,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     return this.outbound.capacity
   }
 
+  mayRead(topic: string): boolean {
+    return this.outbound.mayRead(topic)
+  }
+
   deliver(message: Message, match: Match, wasReturned = false): void {
     // Its subscriptions may still be about to leave.
     if (!this.ended && !this.isRevoked(message, match)) this.outbound.deliver(message, match, wasReturned)

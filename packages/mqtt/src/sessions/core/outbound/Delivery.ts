@@ -2,7 +2,7 @@
  * One message on its way to one client: waiting in a queue, or in flight under a packet identifier.
  */
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
-import type { MessageGroup } from "@effectmq/messaging/subscribers/Subscriber"
+import type { Match, MessageGroup } from "@effectmq/messaging/subscribers/Subscriber"
 
 /**
  * - `waiting`: has no packet identifier. `gated`: has one, and what must be durable before PUBLISH goes out is not (`awaits`).
@@ -45,7 +45,9 @@ export class Delivery {
     readonly group: MessageGroup | undefined,
     /** Source of the tenant's log, `notStored` or `retainedSource`. */
     readonly source: number,
-    readonly offset: number
+    readonly offset: number,
+    /** The filters that matched, if the client may get the message under another topic too. */
+    readonly filters?: Match["filters"]
   ) {}
 
   /** What the message costs while it waits. */

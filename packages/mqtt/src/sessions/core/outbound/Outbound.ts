@@ -17,6 +17,7 @@
  */
 import type { LogFeed } from "@effectmq/messaging/log/LogFeed"
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
+import { wereAllReached } from "@effectmq/messaging/messages/spellings"
 import type { RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"
 import type { SlicedWork } from "@effectmq/messaging/scheduling/Slices"
 import type { LogEntry, Match, MessageGroup } from "@effectmq/messaging/subscribers/Subscriber"
@@ -36,6 +37,9 @@ import { loadedMessageOf, reload } from "./UnloadedMessage.js"
 export type AckResult = "done" | "unknown" | "protocol-error"
 
 const lower = (a: QoS, b: QoS): QoS => (a < b ? a : b)
+
+const filtersToCheck = ({ earlierTopics }: Message, { filters, group }: Match): Delivery["filters"] =>
+  earlierTopics === undefined || group !== undefined ? undefined : filters
 
 export class Outbound implements SlicedWork {
   output: SessionOutput | undefined = undefined
@@ -92,20 +96,40 @@ export class Outbound implements SlicedWork {
       else write(this.context, this.session, output, message, 0, 0, false, retain, match.subscriptionIds)
       return
     }
-    this.take(new Delivery(message, qos, retain, match.subscriptionIds, match.group, notStored, -1), wasReturned)
+    this.take(
+      new Delivery(message, qos, retain, match.subscriptionIds, match.group, notStored, -1, filtersToCheck(message, match)),
+      wasReturned
+    )
   }
 
   /** From the log by way of a shared group or the feed, which look at `capacity` first. */
   accept(entry: LogEntry, match: Match): void {
     const { message, source, offset } = entry
     const retain = message.retain && match.retainAsPublished
-    this.take(new Delivery(message, lower(message.qos, match.qos), retain, match.subscriptionIds, match.group, source, offset))
+    this.take(
+      new Delivery(
+        message,
+        lower(message.qos, match.qos),
+        retain,
+        match.subscriptionIds,
+        match.group,
+        source,
+        offset,
+        filtersToCheck(message, match)
+      )
+    )
   }
 
   replay(replay: Replay): void {
     this.replays ??= new Fifo()
     this.replays.push(replay)
     this.pump()
+  }
+
+  /** The rights of an offline client are unknown. It keeps every spelling of a message, and `send` leaves out the repeats. */
+  mayRead(topic: string): boolean {
+    const { output } = this
+    return output?.mayReceive !== undefined && (!this.checksEachMessage || output.mayReceive(topic))
   }
 
   private withholds(message: Message, group: MessageGroup | undefined): boolean {
@@ -214,7 +238,8 @@ export class Outbound implements SlicedWork {
   /** Gives a packet identifier and sends, or waits for the identifier to be durable. */
   private send(delivery: Delivery): void {
     const message = delivery.message as Message
-    if (this.withholds(message, delivery.group)) {
+    const isRepeat = delivery.filters !== undefined && wereAllReached(message, delivery.filters, this)
+    if (isRepeat || this.withholds(message, delivery.group)) {
       if (this.session.durable) this.session.progressMoved()
       return
     }
