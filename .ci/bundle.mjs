@@ -216,6 +216,7 @@ export const bundle = async () => {
     entryPoints: [
       { in: ".ci/packaged/testing.mjs", out: "testing" },
       { in: "packages/export/dist/encoderThread.js", out: "encoderThread" },
+      { in: "packages/network/dist/threads/socketThread.js", out: "socketThread" },
       { in: "packages/raft/dist/stores/sqlite/pageCheckThread.js", out: "pageCheckThread" },
       { in: "packages/registry/dist/inspection/inspectorThread.js", out: "inspectorThread" },
       { in: "packages/rules/dist/jq/jqThread.js", out: "jqThread" }
