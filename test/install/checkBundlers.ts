@@ -14,7 +14,7 @@ export const bundlerPackages = ["webpack@5.114.5"]
 /** The rule needs the libraries for patterns, and the directory needs SQLite. */
 const program = `import { startBroker } from "effectmq/broker"
 const main = async () => {
-  const rewrite = [{ action: "publish", source: "x/#", regex: "^x/(.+)$", dest: "y/$1" }]
+  const rewrite = [{ action: "publish", source: "x/#", regex: "^x/(.+?)$", dest: "y/$1" }]
   const [, , directory] = process.argv
   for (const options of [{ listen: { "mqtt.tcp": 0 } }, { listen: { "kafka.tcp": 0, "amqp.tcp": 0 }, directory }]) {
     const broker = await startBroker({ ...options, settings: { "mqtt.rewrite": rewrite } })

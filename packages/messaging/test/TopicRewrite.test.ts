@@ -37,8 +37,8 @@ describe("rewriting", () => {
     expect(rewrite([rule("a", "^(a)$", "$10")], "a")).toBe("a0")
   })
 
-  it("gives every client its own, though topics are remembered", () => {
-    const rewriting = new TopicRewrite([rule("a/#", "^a/(.*)$", "b/%c/$1")], "publish")
+  it.each(["^a/(.*)$", "^a/(.*?)$"])("gives every client its own topic, with and without the cache: %s", (regex) => {
+    const rewriting = new TopicRewrite([rule("a/#", regex, "b/%c/$1")], "publish")
     expect(["one", "two", "one"].map((clientId) => rewriting.apply("a/x", clientId, undefined))).toEqual([
       "b/one/x",
       "b/two/x",
@@ -47,7 +47,7 @@ describe("rewriting", () => {
   })
 
   it("remembers a bounded number of topics, and forgets without harm", () => {
-    const rewriting = new TopicRewrite([rule("a/#", "^a/(.*)$", "b/$1")], "publish")
+    const rewriting = new TopicRewrite([rule("a/#", "^a/(.*?)$", "b/$1")], "publish")
     for (let index = 0; index < 10_000; index++) expect(rewriting.apply(`a/${index}`, "", undefined)).toBe(`b/${index}`)
     expect((rewriting as unknown as { outcomes: Map<string, unknown> }).outcomes.size).toBeLessThanOrEqual(4096)
   })

@@ -60,6 +60,17 @@ it("tests a literal pattern without compiling it, and compiles all others", () =
   expect([".*$", ".*1", "a+", "^amq.", "(a|b)"].filter((source) => !isCompiled(source))).toEqual([])
 })
 
+it("leaves a pattern of topic levels to JavaScript's engine only if backtracking stays linear", () => {
+  const isNative = (source: string): boolean => new Pattern(source).isNative
+  const linear = String.raw`^old/(.+)$ ^old/([^/]+)/(.*) ^a\/[^\/]*\/id-(\d+)$ ^(\w+)/x ^(\w+)`.split(" ")
+  const others = String.raw`old/(.+)$ ([^/]+)/x ^(.+)/(.+)$ ^(\w+)(\d+)$ ^([^/]+)(.+)$ ^(\w+)a$ ^\w+/*\w+$ ^(\w+)+$ ^a|\w+$`
+  expect(linear.filter((source) => !isNative(source))).toEqual([])
+  expect(others.split(" ").filter(isNative)).toEqual([])
+  const level = "a".repeat(1_000_000)
+  expect(new Pattern("^([^/]+)/(\\w*)/(.+)$").exec(`${level}/${level}/${level}\n`)).toBeNull()
+  expect(new Pattern("^old/([^/]+)/(.+)$").exec("old/😀/y/z")?.slice()).toEqual(["old/😀/y/z", "😀", "y/z"])
+})
+
 it("captures groups in linear patterns", () => {
   expect(new Pattern("^x/(.+?)/(\\d)?(.*)$").exec("x/😀/y/z")).toEqual(["x/😀/y/z", "😀", undefined, "y/z"])
 })

@@ -2,7 +2,8 @@
  * A regular expression that a user wrote, in JavaScript's syntax and without flags. No text can make it slow.
  *
  * It is matched by RE2 in linear time. One that needs lookaround, a back reference or more than 1,000 repeats is matched by backtracking,
- * which gives up after `stepsMax` steps. The most common patterns are tested without either, because loading RE2 takes one long turn.
+ * which gives up after `stepsMax` steps. JavaScript's own engine matches the most common patterns, for which it needs only linear time too.
+ * It is many times as fast, and loading RE2 takes one long turn.
  */
 import { backtrack } from "./backtrack.js"
 import { compileLinear, type Groups, written } from "./compileLinear.js"
@@ -12,8 +13,19 @@ import { expandsTooFar, expansionProblem, patternLengthMax } from "./PatternSize
 /** A few milliseconds. */
 export const stepsMax = 100_000
 
+const literalCharacter = String.raw`[\w\-/:@ ]|\\[./-]`
+
 /** A literal text, perhaps with `^` before it and `$` or `.*` after it. JavaScript's own engine has nothing to backtrack over in it. */
-const literalPattern = /^\^?(?:[\w\-/:@ ]|\\[./-]){0,255}(?:\$|\.\*)?$/
+const literalPattern = new RegExp(String.raw`^\^?(?:${literalCharacter}){0,255}(?:\$|\.\*)?$`)
+
+/** Matches the source of a repetition of `set`, with or without a capturing group around it. */
+const repetitionOf = (set: string): string => String.raw`(?:(?:${set})[*+]|\((?:${set})[*+]\))`
+
+/** `[^/]`, `\d` or `\w`, repeated up to a slash or the end. None of them matches a slash, so each shorter attempt fails in one step. */
+const restOfLevel = String.raw`${repetitionOf(String.raw`\[\^\\?/\]|\\[dw]`)}(?=\\?/|\$?$)`
+
+/** An anchored pattern of topic levels, such as `^old/([^/]+)/(.+)$`. A repeated `.` may stand only at its end. */
+const levelsPattern = new RegExp(String.raw`^\^(?:${literalCharacter}|${restOfLevel}){0,255}${repetitionOf("\\.")}?\$?$`)
 
 /** Why an expression is too large to accept as new input; undefined where it is not. Stored expressions are not checked. */
 export const patternSizeProblem = (source: string, lengthMax = patternLengthMax): string | undefined => {
@@ -36,12 +48,12 @@ interface Matcher {
 
 export class Pattern {
   private matcher: Matcher | undefined = undefined
-  private readonly literal: RegExp | undefined
+  private readonly native: RegExp | undefined
 
   /** @throws SyntaxError */
   constructor(readonly source: string) {
     const native = new RegExp(source)
-    this.literal = literalPattern.test(source) ? native : undefined
+    this.native = literalPattern.test(source) || levelsPattern.test(source) ? native : undefined
   }
 
   /** undefined where the source is no regular expression. */
@@ -53,19 +65,24 @@ export class Pattern {
     }
   }
 
+  /** Whether JavaScript's own engine matches it. A match then costs less than caching its result. */
+  get isNative(): boolean {
+    return this.native !== undefined
+  }
+
   /** Whether `test` would first have to load the libraries. */
   get loadsLibraries(): boolean {
-    return this.literal === undefined && !hasCompiledAny
+    return !this.isNative && !hasCompiledAny
   }
 
   /** Whether it matches anywhere in the text; undefined where it gave up. */
   test(text: string): boolean | undefined {
-    return (this.literal ?? this.compiled()).test(text)
+    return (this.native ?? this.compiled()).test(text)
   }
 
   /** The first match and its groups; null where there is none, undefined where it gave up. */
   exec(text: string): Groups | null | undefined {
-    return this.compiled().exec(text)
+    return (this.native ?? this.compiled()).exec(text)
   }
 
   private compiled(): Matcher {

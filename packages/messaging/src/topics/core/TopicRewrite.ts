@@ -37,6 +37,8 @@ type Outcome = string | ReadonlyArray<string | ClientPart> | undefined
 
 const regexLengthMax = 512
 const stepsBudget = 1_000_000
+/** Up to this many rules with native expressions cost less than a cache, which many topics would keep missing. */
+const uncachedRulesMax = 8
 const anyLimits = { lengthMax: 65_535, levelsMax: 65_535 }
 
 const partsOf = (dest: string): ReadonlyArray<TemplatePart> =>
@@ -87,7 +89,7 @@ export const invalidRewriteRule = (rules: ReadonlyArray<RewriteRule>): InvalidRe
 
 export class TopicRewrite {
   private readonly rules: ReadonlyArray<CompiledRule>
-  private readonly outcomes = new Cache<string, Outcome>({ bytesMax: 2 * 1024 * 1024, entriesMax: 4096 })
+  private readonly outcomes: Cache<string, Outcome> | undefined
 
   /** @throws Error where `rewriteRuleError` finds one */
   constructor(rules: ReadonlyArray<RewriteRule>, action: "publish" | "subscribe") {
@@ -104,15 +106,17 @@ export class TopicRewrite {
         }
       })
       .reverse()
+    const isCheap = this.rules.length <= uncachedRulesMax && this.rules.every(({ regex }) => regex.isNative)
+    this.outcomes = isCheap ? undefined : new Cache({ bytesMax: 2 * 1024 * 1024, entriesMax: 4096 })
   }
 
   /** What the topic or filter becomes, itself where no rule is for it; undefined where it is refused. */
   apply(text: string, clientId: string, user: string | undefined): string | undefined {
     if (this.rules.length === 0) return text
-    let outcome = this.outcomes.get(text)
+    let outcome = this.outcomes?.get(text)
     if (outcome === undefined) {
       outcome = this.outcomeOf(text)
-      this.outcomes.set(text, outcome, text.length + (JSON.stringify(outcome)?.length ?? 0))
+      this.outcomes?.set(text, outcome, text.length + (JSON.stringify(outcome)?.length ?? 0))
     }
     if (outcome === undefined || typeof outcome === "string") return outcome
     let filled = ""
@@ -127,7 +131,7 @@ export class TopicRewrite {
   private outcomeOf(text: string): Outcome {
     const rule = this.rules.find(({ source }) => matchesFilter(source, text))
     if (rule === undefined) return text
-    const levels = text.split("/").length
+    const levels = rule.shape.bySlash === 0 ? 1 : text.split("/").length
     if (stepsMax(rule.shape, text.length, levels) > stepsBudget) return undefined
     const match = rule.regex.exec(text)
     if (match === undefined) return undefined
