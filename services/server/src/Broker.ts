@@ -4,6 +4,7 @@
 import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
+import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Log from "@effectmq/metrics/Log"
 import { MqttServer } from "@effectmq/mqtt/MqttServer"
 import type { Inlet } from "@effectmq/network/listeners/Inlet"
@@ -20,13 +21,13 @@ import { ClientAccess } from "./embedded/ClientAccess.js"
 import { ConnectedClients } from "./embedded/ConnectedClients.js"
 import { handOver } from "./embedded/handOver.js"
 import { protocolsOf, settingsOf } from "./embedded/listeners.js"
+import { publishLocally } from "./embedded/publishLocally.js"
 import { Reporter } from "./embedded/Reporter.js"
 import { waitingInterceptor } from "./embedded/waitingInterceptor.js"
 import { LocalSubscription, refusalOf } from "./embedded/LocalSubscription.js"
 import * as YoungCollections from "./memory/youngCollections.js"
 import * as Presets from "./presets/protocolPresets.js"
 import { awaitStop } from "./lifecycle/withStopDeadline.js"
-import * as LocalMessages from "./LocalMessages.js"
 import type { BaseServices, PartError } from "./ServerTypes.js"
 
 export type * from "./BrokerTypes.js"
@@ -66,17 +67,17 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   const { directory } = options
   const oldestDiskCall = directory === undefined ? undefined : (await import("./presets/onDisk.js")).oldestDiskCallIn(directory)
   const publishes = new Set<Promise<unknown>>()
-  const disposal = Effect.promise(() => Promise.all(publishes)).pipe(
+  const disposal = Effect.promise(() => Promise.allSettled(publishes)).pipe(
     Effect.andThen(runtime.disposeEffect),
     Effect.forkDetach({ startImmediately: true }),
     Effect.flatMap((fiber) => awaitStop(fiber, { oldestDiskCall }))
   )
   const dispose = () => Effect.runPromise(Effect.provide(disposal, logger))
   const start = await runtime.runPromiseExit(
-    Effect.all([Presets.listeners, MqttServer, Effect.flatMap(Messaging, ({ space }) => space(defaultTenant))])
+    Effect.all([Presets.listeners, MqttServer, BrokerPublisher, Effect.flatMap(Messaging, ({ space }) => space(defaultTenant))])
   )
   if (Exit.isFailure(start)) await dispose()
-  const [listeners, mqtt, space] = valueOrThrow(Exit.mapError(start, inTermsOfOptions))
+  const [listeners, mqtt, publisher, space] = valueOrThrow(Exit.mapError(start, inTermsOfOptions))
   clients.followMqtt(mqtt, space)
   started.openUnsafe()
 
@@ -94,9 +95,15 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
       demandRunning()
       checkCall("publish", given, ["qos", "retain", "headers"], rest)
       if (typeof (given.retain ?? false) !== "boolean") reporter.ignored("retain must be true or false")
-      const done = runtime.runPromiseExit(LocalMessages.publish(topic, payload, given))
+      const done = new Promise<void>((resolve, reject) =>
+        publishLocally(publisher, topic, payload, given, (error) => (error === undefined ? resolve() : reject(error)))
+      )
       publishes.add(done)
-      valueOrThrow(await done.finally(() => publishes.delete(done)))
+      try {
+        await done
+      } finally {
+        publishes.delete(done)
+      }
     },
     subscribe: async (filter, given = {}, ...rest) => {
       demandRunning()

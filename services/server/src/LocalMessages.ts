@@ -1,34 +1,20 @@
 /**
  * Publishes and receives raw messages of the default tenant in the process of a broker, without a listener or a login. See docs/how-to/embedding.md.
  */
-import { types } from "node:util"
-import { copiedHeader } from "@effectmq/messaging/messages/MessageHeaders"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { PublishFailed } from "@effectmq/registry/TypedTopic"
+import type { PublishFailed } from "@effectmq/registry/TypedTopic"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { isReservedHeader, settableHeaders } from "@effectmq/schemas/record/Headers"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { PublishOptions, ReceivedMessage, SubscribeOptions } from "./BrokerTypes.js"
 import { LocalSubscription, refusalOf, type SubscriptionFailed } from "./embedded/LocalSubscription.js"
+import { publishLocally } from "./embedded/publishLocally.js"
 
 export { SubscriptionFailed } from "./embedded/LocalSubscription.js"
-
-const sender = { tenant: defaultTenant, clientId: "$code" }
-
-const isData = (value: unknown): boolean => typeof value === "string" || types.isUint8Array(value)
-
-const problemOf = (topic: unknown, payload: unknown, { headers = {}, qos = 1 }: PublishOptions): string | undefined => {
-  if (typeof topic !== "string") return "the topic must be a string"
-  if (![payload, ...Object.values(headers)].every(isData)) return "the payload and the headers must be strings or bytes"
-  if (qos !== 0 && qos !== 1) return "qos must be 0 or 1"
-  const reserved = Object.keys(headers).find((name) => isReservedHeader(name) && !settableHeaders.has(name))
-  return reserved && `only the broker sets the header ${reserved}`
-}
 
 /** Publishes to an MQTT topic, and so also to `amq.topic` and to bound Kafka topics. Interceptors see the message, but rights do not apply. */
 export const publish = (
@@ -36,17 +22,13 @@ export const publish = (
   payload: string | Uint8Array,
   options: PublishOptions = {}
 ): Effect.Effect<void, PublishFailed, BrokerPublisher> =>
-  Effect.flatMap(BrokerPublisher, (publisher) => {
-    const reason = problemOf(topic, payload, options)
-    if (reason !== undefined) return Effect.fail(new PublishFailed({ code: "invalid", reason }))
-    const headers = Object.entries(options.headers ?? {}).map(([name, value]) => copiedHeader(name, value))
-    const content = { payload: Buffer.from(payload), headers, isDurable: options.qos !== 0 }
-    return awaitCallback<void, PublishFailed>((resume) =>
-      publisher.publish(sender, { to: "mqtt", topic, retain: options.retain === true }, content, (failure) =>
-        resume(failure === undefined ? Effect.void : Effect.fail(new PublishFailed(failure)))
+  Effect.flatMap(BrokerPublisher, (publisher) =>
+    awaitCallback<void, PublishFailed>((resume) =>
+      publishLocally(publisher, topic, payload, options, (error) =>
+        resume(error === undefined ? Effect.void : Effect.fail(error))
       )
     )
-  })
+  )
 
 /**
  * Subscribes to an MQTT filter until the scope closes. The stream has the retained messages, and then all that are published after this
