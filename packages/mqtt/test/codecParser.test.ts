@@ -63,6 +63,16 @@ describe("PacketParser", () => {
     expect(buffers.has(chunk)).toBe(true)
   })
 
+  it("copies every field of a PUBLISH", () => {
+    const pairs: Array<[ParsedPublish, object]> = []
+    withPublish((publish) => {
+      const marks = Object.fromEntries(Object.keys(publish).map((name) => [name, Symbol(name)]))
+      pairs.push([Object.assign(publish.copy(), marks).copy(), marks])
+    }).parser.push(publishBytes("a", Buffer.from("x")))
+    expect(pairs).toHaveLength(1)
+    expect({ ...pairs[0][0] }).toEqual(pairs[0][1])
+  })
+
   it("does not keep the chunk of the last PUBLISH", () => {
     const seen: Array<ParsedPublish> = []
     withPublish((publish) => seen.push(publish)).parser.push(publishBytes("a", Buffer.alloc(1000)))

@@ -97,9 +97,26 @@ export class ParsedPublish {
     this.packetId = packetId
   }
 
-  /** Returns an object that the parser does not overwrite. */
+  /** Returns an object that the parser does not overwrite. It can run for every message, and `Object.assign` is many times slower. */
   copy(): ParsedPublish {
-    return Object.assign(new ParsedPublish(this.topics, this.limits), this)
+    const copy = new ParsedPublish(this.topics, this.limits)
+    copy.buffer = this.buffer
+    copy.frameStart = this.frameStart
+    copy.frameEnd = this.frameEnd
+    copy.topicStart = this.topicStart
+    copy.topicEnd = this.topicEnd
+    copy.payloadStart = this.payloadStart
+    copy.payloadEnd = this.payloadEnd
+    copy.qos = this.qos
+    copy.dup = this.dup
+    copy.retain = this.retain
+    copy.packetId = this.packetId
+    copy.topic = this.topic
+    copy.topicAlias = this.topicAlias
+    copy.properties = this.properties
+    copy.lastTopic = this.lastTopic
+    copy.lastSize = this.lastSize
+    return copy
   }
 
   /** Lets go of the last packet, which an idle client would otherwise keep in memory with its whole chunk. */
