@@ -18,19 +18,23 @@ export class RecordRun {
   readonly cursor = new RecordCursor()
   private batchIndex = -1
   private unpackedBytes = 0
+  /** Every pull asks for the size, and a read can have thousands of batches. */
+  private readonly readBytes: number
 
   constructor(
     readonly read: AnswerOf<"Read">,
     /** Everything before it has been passed. */
     public nextOffset: number
-  ) {}
+  ) {
+    this.readBytes = read.batches.reduce((sum, batch) => sum + batch.length, 0)
+  }
 
   get isOver(): boolean {
     return this.nextOffset >= this.read.nextOffset
   }
 
   get sizeBytes(): number {
-    return this.read.batches.reduce((sum, batch) => sum + batch.length, this.unpackedBytes)
+    return this.readBytes + this.unpackedBytes
   }
 
   next(): boolean {
