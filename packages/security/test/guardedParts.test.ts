@@ -3,10 +3,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { expect, it } from "vitest"
+import * as AuditRecorder from "../src/audit/AuditRecorder.js"
 import { Authenticator, type AuthenticatorService } from "../src/Authenticator.js"
 import { Authorizer, type AuthorizerService, deniesTopic, mayUseName } from "../src/Authorizer.js"
 import { Bans, type BansService } from "../src/Bans.js"
 import { hasFailed } from "../src/guards/PartGuard.js"
+import { withGuardedParts } from "../src/login/guardedParts.js"
 import { ConnectionWatcher, Login, LoginRefused, loginPorts } from "../src/login/Login.js"
 import * as Tenancy from "../src/Tenancy.js"
 import * as TenantQuotas from "../src/TenantQuotas.js"
@@ -45,7 +47,7 @@ const world = (parts: { [Part in "authenticator" | "authorizer" | "bans"]?: obje
     Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])
   )
   const ports = Effect.runSync(Effect.provide(loginPorts, layer))
-  return { lines, login: new Login(ports), ports }
+  return { layer, lines, login: new Login(ports), ports }
 }
 
 it.each<[string, () => unknown]>([
@@ -100,6 +102,15 @@ it.each([{ authenticator: { holds: broken, onChange: broken } }, { bans: { banne
     expect(login.lossOf(subject)).toEqual({ reason: "banned", untilMs: expect.any(Number) })
   }
 )
+
+it("the audit of logins does not turn a failure into a revoked login", () => {
+  const { layer } = world({ authenticator: { holds: broken } })
+  // The server guards the parts first, and then adds the audit.
+  const audited = withGuardedParts(Effect.provide(loginPorts, AuditRecorder.logins))
+  const login = new Login(Effect.runSync(Effect.provide(audited, layer)))
+  expect(login.admit(subject)).toMatchObject({ reason: "unavailable" })
+  expect(login.lossOf(subject)).toEqual({ reason: "banned", untilMs: expect.any(Number) })
+})
 
 it("a watcher of connections that throws is logged", () => {
   const { lines, login } = world({})

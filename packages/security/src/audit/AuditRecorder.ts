@@ -17,6 +17,7 @@ import { currentActor } from "./AuditActor.js"
 import { AuditTrail, type AuditTrailService, type TrailEntry } from "./AuditTrail.js"
 import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "../Authenticator.js"
 import { checkImmediately, withImmediateCheck } from "../authentication/ImmediateCheck.js"
+import { guardedLike } from "../guards/PartGuard.js"
 import { AuditQueue } from "./core/AuditQueue.js"
 import { changesOf, entryOfEvent } from "./core/auditEntries.js"
 
@@ -145,7 +146,7 @@ export const logins: Layer.Layer<Authenticator, never, Authenticator> = Layer.ef
         target: listener
       })
     }
-    return Authenticator.of({
+    const recorded = Authenticator.of({
       ...forwarding(inner),
       authenticate: withImmediateCheck(
         (credentials) =>
@@ -162,6 +163,7 @@ export const logins: Layer.Layer<Authenticator, never, Authenticator> = Layer.ef
           step: (data) => Effect.tap(exchange.step(data), ({ principal }) => Effect.sync(() => loggedIn(credentials, principal)))
         }))
     })
+    return guardedLike(inner, recorded)
   })
 )
 

@@ -78,5 +78,11 @@ export const guardedBy = <Part extends object>(guard: PartGuard, part: Part): Pa
   return asBuiltIn(part)
 }
 
+/** For a wrapper that passes on the answers of `inner`. A second guard would see no failure, because the first one has caught it. */
+export const guardedLike = <Part extends object>(inner: object, wrapper: Part): Part => {
+  const guard = guardsByPart.get(inner)
+  return guard === undefined ? wrapper : guardedBy(guard, wrapper)
+}
+
 /** Whether the latest answer of this part stands for a failure. Such a refusal is temporary, so nothing may be discarded because of it. */
 export const hasFailed = (part: object): boolean => guardsByPart.get(part)?.hasFailed === true
