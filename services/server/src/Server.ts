@@ -187,7 +187,7 @@ const roles = (
   // Logins and rights. The stages above see only the replacements.
   const access = afterTurn(
     Layer.provideMerge(
-      Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains, PartsCheck.layer(live)),
+      Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains, PartsCheck.layer(serverSettings)),
       checkedReplacements(replaced, flappingDetector(live))
     )
   ).pipe(Layer.provideMerge(afterTurn(Security.layer(live))))
@@ -226,7 +226,7 @@ const roles = (
     AuditParts.topic(settings),
     Security.reported
   )
-  return afterTurn(PartsCheck.watchingStart(live, Groups.started)).pipe(
+  return afterTurn(PartsCheck.watchingStart(serverSettings, Groups.started)).pipe(
     Layer.provideMerge(upkeep),
     Layer.provideMerge(serving),
     Layer.provideMerge(shards),

@@ -6,10 +6,12 @@ import { type AddressInfo, createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { recordsOf } from "@effectmq/metadata/core/cluster/admission"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import { replacedParts } from "@effectmq/schemas/metadata/NodeAdmission"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -34,7 +36,7 @@ const makeCluster = async () => {
     await Promise.all(stopsByNode.values().map((stop) => stop()))
     rmSync(root, { recursive: true })
   })
-  /** Starts or restarts a node, and returns a function that lists the nodes with recorded parts. */
+  /** Starts or restarts a node. `recorded` lists the nodes with recorded parts. */
   return async (nodeId: number, logins: "own" | "built-in", ...more: ReadonlyArray<string>) => {
     await stopsByNode.get(nodeId)?.()
     const flags = [
@@ -50,7 +52,15 @@ const makeCluster = async () => {
     const node = ManagedRuntime.make(Layer.provide(server, Logger.layer([])))
     stopsByNode.set(nodeId, () => node.dispose())
     const metadata = await node.runPromise(Metadata)
-    return () => [...recordsOf(metadata.image(), replacedParts).keys()]
+    return {
+      recorded: () => [...recordsOf(metadata.image(), replacedParts).keys()],
+      setForCluster: (key: string, value: boolean) =>
+        node.runPromise(
+          Effect.gen(function* () {
+            yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key, value })
+          })
+        )
+    }
   }
 }
 
@@ -63,11 +73,13 @@ it("a founder without the parts of the others does not start", { timeout: 60_000
 
 it("a restart adds parts, and removes them only on purpose", { timeout: 60_000 }, async () => {
   const start = await makeCluster()
-  const [, , recorded] = await Promise.all([start(1, "built-in"), start(2, "built-in"), start(3, "built-in")])
+  const [, , { recorded, setForCluster }] = await Promise.all([start(1, "built-in"), start(2, "built-in"), start(3, "built-in")])
   await start(1, "own")
   await start(2, "own")
   await expect.poll(recorded).toEqual([1, 2])
   await expect(start(1, "built-in")).rejects.toThrow(refusal)
+  // An earlier removal of parts has left this behind.
+  await setForCluster("cluster.allowMissingParts", false)
   await start(1, "built-in", "cluster.allowMissingParts=true")
   await expect.poll(recorded).toEqual([2])
   // Its own record does not hold the last node back.

@@ -10,6 +10,7 @@
  */
 import { NodeState } from "@effectmq/admin/NodeState"
 import { parentNodeOf } from "@effectmq/admin/ProcessLayout"
+import { configuredNow, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { recordsOf } from "@effectmq/metadata/core/cluster/admission"
 import type { Image } from "@effectmq/metadata/core/image/Image"
@@ -17,7 +18,6 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { membersOf } from "@effectmq/schemas/config/ClusterNodes"
-import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { replacedParts } from "@effectmq/schemas/metadata/NodeAdmission"
@@ -44,8 +44,13 @@ const isChecked = (settings: Settings): boolean =>
 
 const hasStartedBefore = (image: Image, nodeId: number): boolean => image.locationsByNode.has(String(nodeId))
 
-const makeCheck = (live: Live<Settings>) =>
+/** The node's own setting counts even if the metadata say false, because a stopped cluster cannot change them. */
+const allowsMissingParts = (serverSettings: ServerSettingsService): boolean =>
+  [serverSettings.live.current, configuredNow(serverSettings).settings].some((settings) => settings["cluster.allowMissingParts"])
+
+const makeCheck = (serverSettings: ServerSettingsService) =>
   Effect.gen(function* () {
+    const { live } = serverSettings
     const [metadata, state, startsWithAll] = [yield* Metadata, yield* NodeState, yield* StartsWithAllNodes]
     const ownId = parentNodeOf(live.current) ?? live.current["node.id"]
     const parts = accessParts.filter((part) => state.replacedParts?.includes(part) === true)
@@ -54,13 +59,15 @@ const makeCheck = (live: Live<Settings>) =>
       const image = metadata.image()
       for (const [nodeId, record] of recordsOf(image, replacedParts)) {
         const missing = record.parts.filter((part) => !parts.includes(part))
-        if (missing.length > 0 && nodeId !== ownId && image.nodesById.has(String(nodeId)) && isAmong(nodeId))
+        // A node that has given up the role keeps its record.
+        const isBroker = image.nodesById.get(String(nodeId))?.roles.includes("broker") === true
+        if (missing.length > 0 && nodeId !== ownId && isBroker && isAmong(nodeId))
           return `node ${nodeId} replaces ${missing.join(", ")}, and this node would check clients by the built-in rules`
       }
       return undefined
     }
     const refusal = (isAmong?: (nodeId: number) => boolean): StartError | undefined => {
-      const problem = startsWithAll || live.current["cluster.allowMissingParts"] ? undefined : mismatch(isAmong)
+      const problem = startsWithAll || allowsMissingParts(serverSettings) ? undefined : mismatch(isAmong)
       if (problem === undefined) return undefined
       const remedy =
         "Start it with the same --parts. To remove parts on purpose, start it with --set cluster.allowMissingParts=true"
@@ -83,12 +90,15 @@ const record = (nodeId: number, parts: ReadonlyArray<string>) =>
   )
 
 /** Provide it above the replaced parts and below the protocols. */
-export const layer = (live: Live<Settings>): Layer.Layer<never, StartError, Alarms | Controller | Metadata | NodeState> =>
+export const layer = (
+  serverSettings: ServerSettingsService
+): Layer.Layer<never, StartError, Alarms | Controller | Metadata | NodeState> =>
   Layer.effectDiscard(
     Effect.gen(function* () {
+      const { live } = serverSettings
       if (!isChecked(live.current)) return
       const [metadata, alarms] = [yield* Metadata, yield* Alarms]
-      const { mismatch, parts, refusal } = yield* makeCheck(live)
+      const { mismatch, parts, refusal } = yield* makeCheck(serverSettings)
       const refused = refusal()
       if (refused !== undefined) return yield* refused
       // The first process speaks for its node.
@@ -97,7 +107,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, StartError, Alar
       yield* alarms.watch({
         name: "parts-unchecked",
         check: () =>
-          live.current["cluster.allowMissingParts"]
+          allowsMissingParts(serverSettings)
             ? "cluster.allowMissingParts is on, so a node can start without the logins and rights of the others"
             : undefined
       })
@@ -120,14 +130,15 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, StartError, Alar
  * After that, the node restarts into the refusal.
  */
 export const watchingStart = (
-  live: Live<Settings>,
+  serverSettings: ServerSettingsService,
   started: Layer.Layer<never>
 ): Layer.Layer<never, StartError, Metadata | NodeState> =>
   Layer.effectDiscard(
     Effect.gen(function* () {
+      const { live } = serverSettings
       if (!isChecked(live.current)) return yield* Effect.asVoid(Layer.build(started))
       const [metadata, state] = [yield* Metadata, yield* NodeState]
-      const { refusal } = yield* makeCheck(live)
+      const { refusal } = yield* makeCheck(serverSettings)
       const isFirstStart = !hasStartedBefore(metadata.image(), live.current["node.id"])
       const awaitedIds = new Set(isFirstStart ? membersOf(live.current["cluster.nodes"]).map(({ nodeId }) => nodeId) : [])
       let isCurrent = false
