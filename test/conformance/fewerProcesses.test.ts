@@ -131,3 +131,15 @@ it("keeps all data from three processes to one, and to two again", { timeout: 18
   await settle(broker, 2)
   await expectAll(broker, ["three", "retired", "one"], 2)
 })
+
+it("does not retire a process without the tier that it has used", { timeout: 120_000 }, async () => {
+  const startArguments = ["--processes", "2"]
+  const broker = await BrokerProcess.prepare({ settings: { "cluster.rpc.port": await freePort() }, startArguments })
+  onTestFinished(() => broker.remove())
+  // The tier is never called, because nothing is due for it.
+  await broker.start({ "storage.tier.store": "hdfs", "storage.hdfs.url": `http://127.0.0.1:${await freePort()}` })
+  await settle(broker, 2)
+  await broker.stop()
+  startArguments.length = 0
+  await expect(broker.start()).rejects.toThrow("set storage.tier.store as before")
+})

@@ -1,6 +1,6 @@
 /**
  * The part of a surplus process in its own retirement. The reconciler moves its shard groups, and this module reports the progress,
- * decides when the process is empty, and removes it from the cluster. See docs/adr/0038-surplus-processes-retire.md.
+ * decides when the process is empty, and removes it from the cluster. See docs/architecture/shard-groups.md.
  *
  * Invariant: the process leaves only after its groups have stopped, if a linearizable image names it in no group and it stores no shard.
  */
@@ -14,10 +14,12 @@ import type { Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { tierTopic } from "@effectmq/schemas/ReservedTopics"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { damagedFolder } from "@effectmq/storage/engines/file/recovery/DamagedFiles"
 import { damagedRocksFolder } from "@effectmq/storage/engines/rocks/DamagedRocks"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -130,9 +132,21 @@ const leave = (settings: Settings, { hasLeft, index, isEmpty }: Retirement) =>
     Effect.catch(({ message }) => Effect.logWarning(`process ${index} cannot retire yet, and starts again: ${message}`))
   )
 
+/** Without its tier, the engine shows only the local part of each shard. A move would copy that part, and discard the index of the rest. */
+const requireTier = (settings: Settings, { index }: Retirement) =>
+  Effect.gen(function* () {
+    const engine = yield* (yield* ShardEngines).engine("file")
+    if (engine.hasTier === true || !(yield* engine.list).some(({ topic }) => topic === tierTopic)) return
+    const message =
+      `${settings["data.dir"]} may have records in a tier, which process ${index} needs in order to retire: ` +
+      "set storage.tier.store as before, or start with the former --processes"
+    return yield* Effect.fail(definiteError({ reason: "unsupported", message }))
+  })
+
 /** `groups` stands between the two halves, so that the process leaves only after its shard groups and protocols have stopped. */
 export const retiring = <E, R>(groups: Layer.Layer<ShardGroups, E, R>, settings: Settings, retirement: Retirement) =>
   Layer.effectDiscard(Effect.forkScoped(awaitEmpty(settings, retirement))).pipe(
     Layer.provideMerge(groups),
-    Layer.provide(Layer.effectDiscard(Effect.addFinalizer(() => leave(settings, retirement))))
+    Layer.provide(Layer.effectDiscard(Effect.addFinalizer(() => leave(settings, retirement)))),
+    Layer.provide(Layer.effectDiscard(requireTier(settings, retirement)))
   )

@@ -1,12 +1,13 @@
 /**
  * Decides how many processes a node starts, and how many of them stay. Every process that has a folder starts, because only it can
- * hand its data over. See docs/adr/0038-surplus-processes-retire.md.
+ * hand its data over. See docs/architecture/shard-groups.md.
  */
 import { join, resolve } from "node:path"
 import * as Log from "@effectmq/metrics/Log"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { directoryBytes, diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import * as Effect from "effect/Effect"
+import * as FileSystem from "effect/FileSystem"
 import { StartError } from "../lifecycle/StartError.js"
 import { misfit, processFolder } from "../processes/ProcessPart.js"
 
@@ -17,6 +18,33 @@ export interface ProcessPlan {
 }
 
 const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`
+
+/** The names that a process creates in its folder. `lost+found` is at the root of a volume. */
+const ownEntry =
+  /^(shards|rocksdb(-damaged)?|witness|keys|(s3|hdfs)-cache|disk-ballast|lock(\.owner|-journal)?|(changes|last-backup)(\.new)?|lost\+found)$/
+
+/**
+ * Returns a path that the broker has not created, and that a retirement would delete. Fails for a folder without shards, such as that of
+ * a volume that is not mounted, because its process would hand over empty shard groups in place of the real ones.
+ */
+const findForeignPath = (dataDir: string, { count, lastingCount }: ProcessPlan) =>
+  Effect.gen(function* () {
+    const files = yield* FileSystem.FileSystem
+    let foreignPath: string | undefined
+    for (let index = lastingCount + 1; index <= count; index++) {
+      const folder = resolve(dataDir, processFolder(index))
+      const names = yield* Effect.orElseSucceed(files.readDirectory(folder), (): Array<string> => [])
+      if (!names.includes("shards")) {
+        const message =
+          `${resolve(dataDir, processFolder(count))} means that this node has had ${count} processes, but no shards can be read in ${folder}. ` +
+          `Mount or restore that folder, move other folders of such a name away, or start with --processes ${count}`
+        return yield* new StartError({ message })
+      }
+      const foreign = names.find((name) => !ownEntry.test(name))
+      if (foreign !== undefined) foreignPath ??= join(folder, foreign)
+    }
+    return foreignPath
+  })
 
 /** A move copies a shard group before it deletes the original. The copies must not use up the reserve, or publishers would be refused. */
 const lackOfRoom = (settings: Settings, { count, lastingCount }: ProcessPlan): Effect.Effect<string | undefined> =>
@@ -33,7 +61,7 @@ const lackOfRoom = (settings: Settings, { count, lastingCount }: ProcessPlan): E
     const roomBytes = Math.max(0, space.freeBytes - reserveBytes)
     return neededBytes <= roomBytes
       ? undefined
-      : `moving their data needs ${mebibytes(neededBytes)}, and the disk has ${mebibytes(roomBytes)} above its reserve`
+      : `moving their data needs ${mebibytes(neededBytes)}, and the disk has ${mebibytes(roomBytes)} above its reserve. Free some space`
   })
 
 /** `storedCount` is the number of processes that have a folder. */
@@ -41,7 +69,7 @@ export const planProcesses = (
   settings: Settings,
   wantedCount: number,
   storedCount: number
-): Effect.Effect<ProcessPlan, StartError> =>
+): Effect.Effect<ProcessPlan, StartError, FileSystem.FileSystem> =>
   Effect.gen(function* () {
     const plan = { count: Math.max(wantedCount, storedCount), lastingCount: wantedCount }
     const stored = `${resolve(settings["data.dir"])} has the data of ${storedCount} processes`
@@ -51,10 +79,14 @@ export const planProcesses = (
       return yield* new StartError({ message: storedCount > 1 ? `${problem}. ${advice}` : problem })
     }
     if (plan.count === wantedCount) return plan
-    const lack = yield* lackOfRoom(settings, plan)
-    if (lack !== undefined) {
+    const foreignPath = yield* findForeignPath(settings["data.dir"], plan)
+    const obstacle =
+      foreignPath === undefined
+        ? yield* lackOfRoom(settings, plan)
+        : `${foreignPath} is not the broker's, and would be deleted. Move it away`
+    if (obstacle !== undefined) {
       yield* Effect.logWarning(
-        `this node keeps its ${storedCount} processes instead of ${wantedCount}: ${lack}. Free some space and restart the node`
+        `this node keeps its ${storedCount} processes instead of ${wantedCount}: ${obstacle} and restart the node`
       )
       return { ...plan, lastingCount: plan.count }
     }
