@@ -3,7 +3,8 @@
  *
  *   --suite cluster        a Raft group (cluster), the metadata of a cluster (metadata), a broker that crashes (node; with Kafka clients: kafka),
  *                          the server's cluster with clients of all protocols (server), the same with former owners (owners),
- *                          with only planned operations (planned), with consumers that join, stall and leave (consumers)
+ *                          with only planned operations (planned), with consumers that join, stall and leave (consumers),
+ *                          with devices whose filters have owners that fail (fleet)
  *                          or with topics in a bucket (s3), two such clusters with a mirror (mirror),
  *                          a replicated shard group (journal), a cluster with transactional Kafka clients (transactions),
  *                          three brokers with MQTT clients (broker), a queue of AMQP on a failing disk (queue), or each of them in turn (all);

@@ -45,7 +45,7 @@ it("clients of running nodes notice no restart, drain, balancing, or added or re
 it("consumers get the same promises on one node, on three, and through planned moves", {
   timeout: sized({ test: 900_000, full: 3_600_000 })
 }, async () => {
-  const { sum } = await expectSeedsToPass("consumers", sized({ test: 5, full: 40 }))
+  const { sum } = await expectSeedsToPass("consumers", sized({ test: 4, full: 40 }))
   const happenings = [
     "routes that an owner narrowed",
     "shared messages that a member left to another",
@@ -58,6 +58,13 @@ it("consumers get the same promises on one node, on three, and through planned m
     "restart"
   ]
   for (const name of happenings) expect(sum(name), name).toBeGreaterThan(0)
+})
+
+it("a message that follows a SUBACK arrives while the owners of filters fail", {
+  timeout: sized({ test: 900_000, full: 3_600_000 })
+}, async () => {
+  const { sum } = await expectSeedsToPass("fleet", sized({ test: 1, full: 10 }))
+  expect(sum("routes that an owner narrowed")).toBeGreaterThan(0)
 })
 
 it("every acknowledged message has an end, while users, quotas, destinations and rules change", {

@@ -31,12 +31,8 @@ export const formerOwnerScenarioOf = (seed: number): Scenario => ({
   ]
 })
 
-/**
- * Of four seeds, the first has one node, the second has three, and the others have three with planned operations.
- * Two of sixteen seeds have the usual faults instead, so that the owners of filters fail. Only the fleet runs in them.
- */
+/** Of four seeds, the first has one node, the second has three, and the others have three with planned operations. */
 export const consumerScenarioOf = (seed: number): Scenario => {
-  if (seed % 16 === 5 || seed % 16 === 9) return scenarioOf(seed, nodesOf(3))
   if (seed % 4 < 2) return { seed, nodes: nodesOf(seed % 4 === 0 ? 1 : 3), faults: [], warmUpMs: 10_000 }
   const random = new SeededRandom(seed, 33)
   const operations = Array.from({ length: random.int(2, 3) }, () => ({
@@ -130,9 +126,17 @@ export const simulateSmallMemory = async (seed: number) => {
 
 export const simulateConsumers = async (seed: number) => {
   const composition = Presets.simulated({ settings: { "rocketmq.enabled": true, "cluster.groupsPerNode": seed % 8 < 4 ? 1 : 2 } })
-  const scenario = consumerScenarioOf(seed)
-  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, scenario, {
-    protocols: scenario.faults.length > 0 ? ["fleet"] : ["consumers", "fleet"]
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, consumerScenarioOf(seed), {
+    protocols: ["consumers", "fleet"]
+  })
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
+}
+
+/** The fleet alone, under the usual faults, so that the owners of its filters fail. */
+export const simulateFleet = async (seed: number) => {
+  const composition = Presets.simulated({ settings: { "cluster.groupsPerNode": seed % 2 === 0 ? 1 : 2 } })
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, scenarioOf(seed, nodesOf(3)), {
+    protocols: ["fleet"]
   })
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }

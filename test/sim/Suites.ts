@@ -19,6 +19,7 @@ import {
   rackScenarioOf,
   serverScenarioOf,
   simulateConsumers,
+  simulateFleet,
   simulateLedger,
   simulateRacks,
   simulateServer,
@@ -54,6 +55,8 @@ export const suites = {
     simulateServer(seed, seed % 4 === 0 ? ["residents", "kafka", "hops"] : ["residents"], plannedScenarioOf(seed)),
   /** Consumers that join, stall and leave: on one node, on three, and on three with planned moves. */
   consumers: simulateConsumers,
+  /** Devices that get a command right after each SUBACK, while the owners of their filters fail. */
+  fleet: simulateFleet,
   /** Messages that pass rules, connectors, bindings and delays while users, quotas, destinations and jobs change. */
   ledger: simulateLedger,
   /** A broker that crashes. */
@@ -96,6 +99,7 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count
+  if (suite === "fleet") return count === 3
   if (suite === "broker" || suite === "owners" || suite === "journal" || suite === "memory") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0

@@ -472,7 +472,7 @@ export const mutants = {
   },
   "a watcher ignores a new filter": {
     suite: "consumers",
-    path: "packages/messaging/src/cluster/owners/OwnerLink.ts",
+    path: "packages/messaging/src/cluster/owners/Watch.ts",
     find: "for (const filter of added) filters.add(filter)",
     replace: "",
     seed: 1

@@ -5,6 +5,7 @@ export const suiteNames = [
   "server",
   "planned",
   "consumers",
+  "fleet",
   "ledger",
   "node",
   "kafka",

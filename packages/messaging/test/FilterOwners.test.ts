@@ -1,15 +1,18 @@
 /**
  * Exact filters have owners. Publishers reach their subscribers before, with and without the owner's answer.
  */
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { newestLevel, previousLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { PeerTable } from "../src/cluster/core/PeerTable.js"
+import { CallerLink, openChangesMax } from "../src/cluster/owners/CallerLink.js"
 import { announcedPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
-import { type FilterOwners, watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
+import { watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
 import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
 import { OwnerLayout, slotOf } from "../src/cluster/owners/OwnerLayout.js"
 import { OwnerLink } from "../src/cluster/owners/OwnerLink.js"
 import { shapeHashOf, shapeOf } from "../src/cluster/owners/shapeOf.js"
+import type { PeerGroups } from "../src/cluster/PeerGroups.js"
 import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
@@ -46,7 +49,8 @@ const withFleets = async (isDurable = false) => {
 
 /** The number of groups to which node 1 forwards the topic. */
 const receiverCount = (topic: string) => cluster.space(1).routes.routeWithCrowd(topic).peers?.count ?? 0
-const ownersOfNode1 = () => (cluster.space(1).peers as TenantPeers)["peers"].owners as FilterOwners
+const peersOf = (nodeId: number) => (cluster.space(nodeId).peers as TenantPeers)["peers"] as PeerGroups
+const ownersOfNode1 = () => peersOf(1).owners
 const logged = (nodeId: number) =>
   cluster
     .space(nodeId)
@@ -127,6 +131,102 @@ it.each([1, 2, 4])("a watcher follows a filter that group %i owns before its cha
   cluster.space(2).unsubscribe(subscriber, topic, undefined)
   await cluster.routed(2)
   expect(receiverCount(topic)).toBe(0)
+})
+
+it("an owner does not confirm a filter that a watcher has not heard of", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  await subscribe(3, topicOwnedBy(4))
+  vi.spyOn(ownersOfNode1().linkFor(topic) as OwnerLink, "onFrame").mockImplementation(() => {})
+  await subscribe(2, topic)
+  expect(receiverCount(topic)).toBe(1)
+})
+
+it("a subscription waits for the retained writes of a watcher that has omitted its group", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  const { barrier } = peersOf(1)
+  const write = barrier.begin()
+  const isRouted = vi.fn()
+  const subscribed = subscribe(2, topic).then(isRouted)
+  await eventually(() => expect(receiverCount(topic)).toBe(1))
+  // An early confirmation would arrive within these round trips to the same owner.
+  for (const _ of [1, 2, 3]) await subscribe(3, topicOwnedBy(4))
+  expect(isRouted).not.toHaveBeenCalled()
+  barrier.end(write)
+  await subscribed
+})
+
+it("an owner that has not learned of its own outage gives no answers", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  await subscribe(2, topicOwnedBy(4))
+  vi.spyOn(peersOf(4).owners, "follow").mockImplementation(() => {})
+  cluster.setStale(4, true)
+  cluster.say(4, 1)
+  const subscriber = await subscribe(2, topic)
+  // Node 1 reaches the owner before node 2 does.
+  vi.spyOn(peersOf(2).owners, "called").mockReturnValue({ onFrame: () => {}, onClose: () => {} })
+  const called = vi.spyOn(peersOf(4).owners, "accept")
+  cluster.say(4, undefined)
+  await eventually(() => {
+    cluster.publish(1, topic, "early", { qos: 0 })
+    const callCount = called.mock.calls.filter(([groupId]) => groupId === 1).length
+    expect(callCount > 1 || receiverCount(topic) === 0).toBe(true)
+  })
+  await cluster.send(1, topic, "arrives")
+  expect(withoutEarly(subscriber)).toEqual(["arrives"])
+})
+
+it("changes that an owner cannot confirm take limited memory, and still wait for their watchers", () => {
+  const sent: Array<unknown> = []
+  const callerOf = (send: (frame: Uint8Array) => void) => {
+    const link = { peerNodeId: 1, peerAddress: "", saturated: false, send, close: () => {} }
+    return new CallerLink(1, link, { afterTick: () => {} }, { handle: () => {}, closed: () => {} })
+  }
+  const [caller, watcher] = [callerOf((frame) => sent.push(JSON.parse(String(frame)))), callerOf(() => {})]
+  for (let number = 1; number <= 1000; number++) {
+    if (number === 500) caller.notified.add(watcher)
+    caller.endChange(number)
+  }
+  expect(caller["openChanges"].size).toBe(openChangesMax)
+  caller.confirm()
+  watcher.appliedUpTo = 1
+  caller.confirm()
+  expect(sent).toEqual([openChangesMax - 1, 1000].map((number) => ({ is: "confirmed", number })))
+})
+
+it("a watch that does not fit into memory ends, and its messages go to all groups with the cover", async () => {
+  const { watches } = noBudget.of
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  const bytesMax = watches.bytes
+  expect(bytesMax).toBeGreaterThan(0)
+  vi.spyOn(watches, "isFull", "get").mockImplementation(() => watches.bytes >= bytesMax)
+  const subscriber = await subscribe(2, topic)
+  await cluster.send(1, topic, "arrives")
+  expect([withoutEarly(subscriber), receiverCount(topic), watches.bytes]).toEqual([["arrives"], 2, 0])
+  vi.restoreAllMocks()
+  ownersOfNode1().linkFor(topic)?.expire()
+  await watch(topicOwnedBy(4))
+  await cluster.stop(1)
+  expect(watches.bytes).toBe(0)
+})
+
+it("a full quota refuses only the messages that another group may store", async () => {
+  addFleet(2, true)
+  const [stored, unwanted, live] = [4, 4, 4].map(topicOwnedBy)
+  await subscribe(2, stored, true)
+  await subscribe(3, live)
+  await eventually(() => expect(ownersOfNode1().linkFor(stored)).toBeDefined())
+  const path = cluster.space(1)["path"]
+  const isRefused = (topic: string) => path.wouldStore({ topic, qos: 1, retain: false, payloadStart: 0, payloadEnd: 1 }, true)
+  expect([unwanted, live].map(isRefused)).toEqual([false, false])
+  await eventually(() => expect([stored, unwanted, live, topicOwnedBy(4)].map(isRefused)).toEqual([true, false, false, false]))
 })
 
 it("a wildcard filter with the text of a cover gets everything, whichever came first", async () => {
@@ -219,6 +319,25 @@ it("an offline group gets the messages of its persistent filters, and those of o
     session.follow()
   })
   await eventually(() => expect(session?.received).toHaveLength(7))
+})
+
+it("messages for an offline group that the log's retention deletes are counted and logged", async () => {
+  const lines = vi.spyOn(console, "log").mockImplementation(() => {})
+  await withFleets(true)
+  await cluster.stop(1)
+  cluster.options = { logRetentionBytes: 10_000 }
+  await cluster.start(1)
+  await cluster.stop(2)
+  cluster.say(2, 1)
+  await cluster.send(1, `devices/fleet-2-${announcedPerShapeMax}/commands`, "acknowledged")
+  await eventually(() => {
+    cluster.publish(1, topicOwnedBy(2), "x".repeat(10_000))
+    expect(cluster.space(1).log.start(0)).toBeGreaterThan(0)
+  })
+  cluster.say(2, undefined)
+  await cluster.start(2, () => void addFleet(2, true))
+  await eventually(() => expect(String(lines.mock.calls)).toContain("deleted messages that waited for another shard group"))
+  expect(peersOf(1).counters.lost).toBeGreaterThan(0)
 })
 
 it("a publisher of one-off topics watches their shape, and then asks nothing more", async () => {

@@ -7,6 +7,9 @@ import { kind, orLaterKinds } from "../json/CheckedJson.js"
 
 export const filtersChannel = "filters/1"
 
+/** The most filters or topics in one message. */
+export const filtersPerMessage = 500
+
 const Int = Schema.Number
 const Text = Schema.String
 const Texts = Schema.Array(Text)

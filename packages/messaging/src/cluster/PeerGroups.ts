@@ -5,6 +5,7 @@
  * Invariant: publishers of QoS 1 and 2 wait until this group has the routes of every online group, or those have had their time.
  */
 import assert from "node:assert"
+import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { Barrier } from "./core/Barrier.js"
 import type { Message } from "../messages/Message.js"
@@ -81,6 +82,8 @@ export class PeerGroups implements TenantHost, RouterMember {
       start: this.start,
       time,
       tenants: () => this.tenants(),
+      memory: (parts.budget ?? noBudget).of.watches,
+      hasCaughtUp: () => parts.ownership.hasCaughtUp(this.gate),
       routesOf: (tenant) => this.tenant(tenant)?.space.routes,
       processCount: () => this.announcements.processCount,
       whenSettled: (done) => this.whenSettled(done),

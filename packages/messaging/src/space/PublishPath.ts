@@ -139,14 +139,18 @@ export class PublishPath {
   }
 
   /** Whether `publish` would add the message to the log, a bound topic or the retained messages. */
-  wouldStore(message: Pick<Message, "payloadEnd" | "payloadStart" | "qos" | "retain" | "topic">): boolean {
+  wouldStore(
+    message: Pick<Message, "payloadEnd" | "payloadStart" | "qos" | "retain" | "topic">,
+    isStorageFull: boolean
+  ): boolean {
     // The removal of a retained message frees space.
     if (message.retain) return message.payloadEnd > message.payloadStart
     const route = this.space.routes.routeWithCrowd(message.topic)
     if (route.streams.length > 0) return true
     const { crowd, groups, logged, peers } = route
     if (message.qos === 0) return false
-    return logged.length > 0 || peers?.mayStore(message.topic) === true || (crowd?.loggedCount ?? 0) > 0 || groups.some(hasFeed)
+    if (logged.length > 0 || (crowd?.loggedCount ?? 0) > 0 || groups.some(hasFeed)) return true
+    return peers?.mayStore(message.topic, isStorageFull) === true
   }
 
   get isBroadcastQueueFull(): boolean {

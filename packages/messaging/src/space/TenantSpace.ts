@@ -248,7 +248,8 @@ export class TenantSpace implements StreamReaders {
 
   /** Returns the reason if the tenant's quota of stored bytes refuses the message. A delayed message is always stored. */
   storageRefusal(account: TenantAccount, message: Message, isDelayed = false): string | undefined {
-    if (account.quota().storedBytesMax === undefined || !(isDelayed || this.path.wouldStore(message))) return undefined
+    if (account.quota().storedBytesMax === undefined) return undefined
+    if (!isDelayed && !this.path.wouldStore(message, account.isStorageFull)) return undefined
     return account.storageRefusal(message.payloadEnd - message.payloadStart)
   }
 

@@ -71,6 +71,8 @@ export const shares = {
   subscription: { exhausted: 0 },
   /** The filters of one tenant in one shard group, which a restart must load into the heap. */
   filters: { usual: 1 / 3 },
+  /** What publishers know of the exact filters of other shard groups. Without room, a message goes to all groups with similar filters. */
+  watches: { usual: 1 / 8 },
   unreleasedPublishes: { usual: 1 / 8, refusing: 1 / 64, isMovable: true },
   /** One CONNECT with a will. */
   will: { refusing: 0 },

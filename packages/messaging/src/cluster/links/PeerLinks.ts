@@ -105,7 +105,12 @@ export const make = (
     peers.retained = retained
     register(meters, peers)
     let loggedCount = 0
+    let loggedLostCount = 0
     const logDrops = () => {
+      const lostCount = peers.counters.lost - loggedLostCount
+      loggedLostCount += lostCount
+      if (lostCount > 0)
+        warn("the retention of the MQTT log has deleted messages that waited for another shard group", { count: lostCount })
       const count = peers.counters.abandoned - loggedCount
       loggedCount += count
       if (count > 0)

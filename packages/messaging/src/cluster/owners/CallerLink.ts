@@ -14,10 +14,13 @@ export interface CallerEvents {
 }
 
 interface OpenChange {
-  readonly number: number
+  number: number
   /** The watchers that were sent a part of the change, each with the number of the `check` that it must answer. */
-  readonly checks: ReadonlyArray<readonly [CallerLink, number]>
+  readonly checksByWatcher: Map<CallerLink, number>
 }
+
+/** Further changes are merged into the last one, and confirmed with it. A group that cannot reach the owner holds them all up. */
+export const openChangesMax = 64
 
 export class CallerLink implements NodeLinkHandler {
   readonly outbox: Outbox<FromFilterOwner>
@@ -42,16 +45,22 @@ export class CallerLink implements NodeLinkHandler {
 
   /** The caller's change with this number has arrived completely. */
   endChange(number: number): void {
-    const checks = Array.from(this.notified, (watcher) => [watcher, watcher.check()] as const)
+    const { openChanges } = this
+    const last = openChanges.size < openChangesMax ? undefined : openChanges.at(openChanges.size - 1)
+    const change = last ?? { number, checksByWatcher: new Map<CallerLink, number>() }
+    if (last === undefined) openChanges.push(change)
+    change.number = number
+    for (const watcher of change.checksByWatcher.keys()) if (watcher.isClosed) change.checksByWatcher.delete(watcher)
+    for (const watcher of this.notified) change.checksByWatcher.set(watcher, watcher.check())
     this.notified.clear()
-    this.openChanges.push({ number, checks })
   }
 
   /** Confirms the changes that their watchers have applied. To be called only while every group has joined, which voids the closed links. */
   confirm(): void {
+    const { openChanges } = this
     const isApplied = ([watcher, check]: readonly [CallerLink, number]) => watcher.isClosed || watcher.appliedUpTo >= check
     let number: number | undefined
-    while (this.openChanges.peek()?.checks.every(isApplied) === true) number = this.openChanges.shift()?.number
+    while (openChanges.peek()?.checksByWatcher.entries().every(isApplied) === true) number = openChanges.shift()?.number
     if (number !== undefined) this.outbox.send({ is: "confirmed", number })
   }
 

@@ -13,11 +13,13 @@ import { Registrations, type RegistrationsParts } from "./Registrations.js"
 
 export interface FilterOwnersParts
   extends Pick<RegistrationsParts, "processCount" | "tenants" | "wake">,
-    Pick<OwnerLinkParts, "routesOf" | "whenSettled"> {
+    Pick<OwnerLinkParts, "memory" | "routesOf" | "whenSettled"> {
   readonly groupId: number
   /** Identifies this activation. */
   readonly start: string
   readonly time: Time
+  /** Whether this group would know if it had been offline. */
+  hasCaughtUp(): boolean
 }
 
 /** A group that publishes to more topics watches whole shapes. */
@@ -55,7 +57,7 @@ export class FilterOwners {
     this.registrations.follow(layout)
     if (this.owned === undefined) return
     const link = new LocalLink(groupId)
-    link.other.handler = this.accept(groupId, link.other)
+    link.other.handler = this.owned.accept(groupId, link.other)
     link.handler = this.called(groupId, link)
   }
 
@@ -79,8 +81,12 @@ export class FilterOwners {
     return made
   }
 
+  /**
+   * When this group returns from an outage, the layout has its former id again, and a caller may learn of the return before this group learns
+   * of the outage. The owned filters then lack those that were registered meanwhile.
+   */
   accept(groupId: number, link: NodeLink): NodeLinkHandler {
-    return this.owned?.accept(groupId, link) ?? refused(link)
+    return this.owned !== undefined && this.parts.hasCaughtUp() ? this.owned.accept(groupId, link) : refused(link)
   }
 
   /** The link to the topic's owner. Without one, messages go to all groups with a cover. */

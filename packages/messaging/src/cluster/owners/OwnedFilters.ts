@@ -10,10 +10,10 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import type { Time } from "@effectmq/runtime/clock/Time"
-import type { FromFilterOwner, ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { filtersPerMessage, type FromFilterOwner, type ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { chunksOf } from "effect/Iterable"
 import { LargeSet } from "../../collections/LargeSet.js"
 import { type CallerEvents, CallerLink } from "./CallerLink.js"
-import { chunksOf } from "./chunksOf.js"
 import type { OwnerLayout } from "./OwnerLayout.js"
 import { shapeKeyOf, shapeOf } from "./shapeOf.js"
 
@@ -42,7 +42,7 @@ function* answerOf(
   filtersByGroup: ReadonlyArray<readonly [number, Iterable<string>]>
 ): Generator<FromFilterOwner> {
   for (const [groupId, filters] of filtersByGroup)
-    for (const added of chunksOf(filters)) yield { is: "filters", id, groupId, added, removed: [] }
+    for (const added of chunksOf(filters, filtersPerMessage)) yield { is: "filters", id, groupId, added, removed: [] }
   yield { is: "answered", id, topics }
 }
 

@@ -4,42 +4,32 @@
  * Invariants
  * - `omits` is true only if the owner has answered for the topic, and has all filters of that activation of the group.
  * - The owner learns that an answer is no longer used only after the retained publishes that relied on it have reached their holders.
+ * - A watch has all changes since its answer, or it ends. Without a watch, a message goes to all groups with the cover.
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import type { Time } from "@effectmq/runtime/clock/Time"
+import type { Allowance } from "@effectmq/runtime/memory/Allowance"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
-import { FromFilterOwner, type ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
-import { LargeSet } from "../../collections/LargeSet.js"
+import { filtersPerMessage, FromFilterOwner, type ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { chunksOf } from "effect/Iterable"
 import type { RouteTable } from "../../routing/core/RouteTable.js"
 import type { RouteSource } from "../core/PeerTable.js"
 import { Outbox } from "../links/Outbox.js"
 import { OwnerLayout } from "./OwnerLayout.js"
 import { shapeKeyOf } from "./shapeOf.js"
+import { Watch } from "./Watch.js"
 
 export interface OwnerLinkParts {
   readonly ownerId: number
   readonly time: Pick<Time, "afterTick" | "uptimeMs">
   /** The most topics that are watched one by one on this link. */
   readonly topicsMax: number
+  /** The allowance of all watches of the process. */
+  readonly memory: Allowance
   routesOf(tenant: string): Pick<RouteTable, "changed" | "invalidate"> | undefined
   /** Calls back once this group has finished all that a confirmation of routes must wait for. */
   whenSettled(done: () => void): void
   confirmed(number: number): void
-}
-
-/** The watched topics of one shape. */
-interface Watch {
-  readonly id: number
-  readonly tenant: string
-  readonly shape: string
-  readonly begunAtMs: number
-  /** Whether the owner has answered for the topic. It is undefined if the whole shape is watched. */
-  readonly topics: Map<string, boolean> | undefined
-  isWholeAnswered: boolean
-  unsentTopics: Array<string>
-  readonly filtersByGroup: Map<number, LargeSet<string>>
-  /** A route has needed the watch since the last `expire`. */
-  isUsed: boolean
 }
 
 /** An activation whose filters the owner has completely. */
@@ -56,6 +46,10 @@ export class OwnerLink implements NodeLinkHandler {
   private readonly outbox: Outbox<ToFilterOwner>
   private readonly watchesByKey = new Map<string, Watch>()
   private readonly watchesById = new Map<number, Watch>()
+  /** The watches of single topics. There are at most `topicsMax`. */
+  private readonly topicWatches = new Set<Watch>()
+  /** The shapes whose filters did not fit into memory. They are not watched again before the next `expire`. */
+  private readonly oversizedKeys = new Set<string>()
   private readonly completedByGroup = new Map<number, Completed>()
   private lastId = 0
   private topicCount = 0
@@ -85,32 +79,35 @@ export class OwnerLink implements NodeLinkHandler {
     const watch = this.watchesByKey.get(shapeKeyOf(tenant, shape))
     if (watch === undefined) return undefined
     watch.isUsed = true
-    if (!watch.isWholeAnswered && watch.topics?.get(topic) !== true) return undefined
+    if (!watch.isAnswered(topic)) return undefined
     return ({ groupId, start }) => {
       const completed = this.completedByGroup.get(groupId)
       if (completed?.start !== start) return false
       if (completed.layout !== undefined && completed.layout.ownerOf(topic) !== this.parts.ownerId) return false
-      return watch.filtersByGroup.get(groupId)?.has(topic) !== true
+      return !watch.has(groupId, topic)
     }
   }
 
   watchTopic(tenant: string, shape: string, topic: string): void {
-    if (this.isClosed) return
-    const watch = this.watchesByKey.get(shapeKeyOf(tenant, shape)) ?? this.begin(tenant, shape, new Map())
+    const key = shapeKeyOf(tenant, shape)
+    if (!this.mayWatch(key)) return
+    const watch = this.watchesByKey.get(key) ?? this.begin(tenant, shape, new Map())
     if (watch.topics === undefined || watch.topics.has(topic)) return
-    watch.topics.set(topic, false)
-    if (watch.unsentTopics.push(topic) === 1) this.parts.time.afterTick(() => this.sendTopics(watch))
+    if (watch.unsentTopics.length === 0) this.parts.time.afterTick(() => this.sendTopics(watch))
+    watch.addTopic(topic)
     if (++this.topicCount <= this.parts.topicsMax) return
     let largest = watch
-    for (const other of this.watchesById.values()) if ((other.topics?.size ?? 0) > (largest.topics?.size ?? 0)) largest = other
+    for (const other of this.topicWatches) if ((other.topics?.size ?? 0) > (largest.topics?.size ?? 0)) largest = other
+    this.end(largest)
     this.watchShape(largest.tenant, largest.shape)
   }
 
   /** Watches all topics of the shape. Returns whether it is worth waiting for the answer. */
   watchShape(tenant: string, shape: string): boolean {
-    if (this.isClosed) return false
-    let watch = this.watchesByKey.get(shapeKeyOf(tenant, shape))
+    const key = shapeKeyOf(tenant, shape)
+    let watch = this.watchesByKey.get(key)
     if (watch === undefined || watch.topics !== undefined) {
+      if (!this.mayWatch(key)) return false
       if (watch !== undefined) this.end(watch)
       watch = this.begin(tenant, shape, undefined)
       this.say({ is: "watch", id: watch.id, tenant, shape })
@@ -120,6 +117,7 @@ export class OwnerLink implements NodeLinkHandler {
 
   /** Ends the watches that no route has needed since the last call. The routes are computed anew, which shows the need for the others. */
   expire(): void {
+    this.oversizedKeys.clear()
     for (const watch of this.watchesById.values()) {
       if (!watch.isUsed) this.end(watch)
       watch.isUsed = false
@@ -140,7 +138,7 @@ export class OwnerLink implements NodeLinkHandler {
         return this.parts.confirmed(message.number)
       case "begin":
         this.completedByGroup.delete(message.groupId)
-        for (const { filtersByGroup } of this.watchesById.values()) filtersByGroup.delete(message.groupId)
+        for (const watch of this.watchesById.values()) watch.forget(message.groupId)
         return this.invalidateRoutes()
       case "complete":
         return this.completed(message)
@@ -168,28 +166,29 @@ export class OwnerLink implements NodeLinkHandler {
     this.isClosed = true
     this.outbox.close()
     this.invalidateRoutes()
+    for (const { memory } of this.watchesById.values()) memory.close()
     this.watchesByKey.clear()
     this.watchesById.clear()
+    this.topicWatches.clear()
+  }
+
+  private mayWatch(key: string): boolean {
+    return !this.isClosed && !this.parts.memory.isFull && !this.oversizedKeys.has(key)
   }
 
   private begin(tenant: string, shape: string, topics: Watch["topics"]): Watch {
-    const watch: Watch = {
-      id: ++this.lastId,
-      tenant,
-      shape,
-      begunAtMs: this.parts.time.uptimeMs(),
-      topics,
-      isWholeAnswered: false,
-      unsentTopics: [],
-      filtersByGroup: new Map(),
-      isUsed: true
-    }
+    const { memory, time } = this.parts
+    const watch = new Watch(++this.lastId, tenant, shape, time.uptimeMs(), topics, memory.upTo())
+    if (topics !== undefined) this.topicWatches.add(watch)
     this.watchesByKey.set(shapeKeyOf(tenant, shape), watch)
     this.watchesById.set(watch.id, watch)
     return watch
   }
 
-  private end({ id, shape, tenant, topics }: Watch): void {
+  private end(watch: Watch): void {
+    const { id, memory, shape, tenant, topics } = watch
+    memory.close()
+    this.topicWatches.delete(watch)
     this.watchesByKey.delete(shapeKeyOf(tenant, shape))
     this.watchesById.delete(id)
     this.topicCount -= topics?.size ?? 0
@@ -198,9 +197,10 @@ export class OwnerLink implements NodeLinkHandler {
   }
 
   private sendTopics(watch: Watch): void {
-    const { id, shape, tenant, unsentTopics: topics } = watch
+    const { id, shape, tenant, unsentTopics } = watch
     watch.unsentTopics = []
-    if (this.watchesById.has(id)) this.say({ is: "watch", id, tenant, shape, topics })
+    if (!this.watchesById.has(id)) return
+    for (const topics of chunksOf(unsentTopics, filtersPerMessage)) this.say({ is: "watch", id, tenant, shape, topics })
   }
 
   private completed({ groupId, ownerIds, start }: Extract<FromFilterOwner, { readonly is: "complete" }>): void {
@@ -212,10 +212,11 @@ export class OwnerLink implements NodeLinkHandler {
   private learn({ added, groupId, id, removed }: Extract<FromFilterOwner, { readonly is: "filters" }>): void {
     const watch = this.watchesById.get(id)
     if (watch === undefined) return
-    const filters = watch.filtersByGroup.get(groupId) ?? new LargeSet<string>()
-    watch.filtersByGroup.set(groupId, filters)
-    for (const filter of added) filters.add(filter)
-    for (const filter of removed) filters.delete(filter)
+    if (added.length > 0 && this.parts.memory.isFull) {
+      this.oversizedKeys.add(shapeKeyOf(watch.tenant, watch.shape))
+      return this.end(watch)
+    }
+    watch.change(groupId, added, removed)
     const routes = this.parts.routesOf(watch.tenant)
     for (const filter of [...added, ...removed]) routes?.changed(filter)
   }

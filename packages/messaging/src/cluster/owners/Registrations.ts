@@ -5,9 +5,9 @@
  */
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import type { ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { filtersPerMessage, type ToFilterOwner } from "@effectmq/schemas/rpc/FilterMessages"
+import { chunksOf } from "effect/Iterable"
 import { RouteBatches } from "../core/RouteBatches.js"
-import { chunksOf, filtersPerMessage } from "./chunksOf.js"
 import type { CoveredFilter, CoveredFilters, CoverHost } from "./CoveredFilters.js"
 import type { OwnerLayout } from "./OwnerLayout.js"
 import type { OwnerLink } from "./OwnerLink.js"
@@ -100,7 +100,7 @@ export class Registrations implements CoverHost {
     const tenants = [...this.parts.tenants()]
     function* messages(): Generator<ToFilterOwner> {
       for (const { covered } of tenants)
-        for (const added of chunksOf(covered.registered(isOwned)))
+        for (const added of chunksOf(covered.registered(isOwned), filtersPerMessage))
           yield { is: "filters", tenant: covered.tenant, added, removed: [] }
       yield { is: "complete" }
     }

@@ -25,6 +25,8 @@ export interface RouteContext {
   prepared(): void
   /** Asks the topic's owner which groups have it as an exact filter. */
   watch(topic: string): void
+  /** See `SpacePeers.awaitsOwner`. */
+  awaitsOwner(topic: string): boolean
 }
 
 /** A tree with one level for each shared subscription. Its leaves hold the outcome of that series of choices. */
@@ -47,6 +49,9 @@ interface Outcome {
 }
 
 const goesByLog = ({ isStored }: PeerMatch, { origin, qos }: Message): boolean => qos === 2 && (isStored || origin !== undefined)
+
+const isStoredMatch = ({ isStored }: PeerMatch): boolean => isStored
+const hasStoredMembers = ({ remote }: SharedChoice): boolean => remote.some(isStoredMatch)
 
 export class PeerRoute implements PeerMatches {
   private root: Prepared | undefined
@@ -95,11 +100,10 @@ export class PeerRoute implements PeerMatches {
     return this.matches.length
   }
 
-  mayStore(topic: string): boolean {
-    if (!this.isUnanswered) return true
-    // A message that the quota refuses never reaches `share`.
-    this.context.watch(topic)
-    return this.choices.length > 0 || this.matches.some(({ isStored }) => isStored)
+  mayStore(topic: string, isStorageFull: boolean): boolean {
+    if (!this.matches.some(isStoredMatch) && !this.choices.some(hasStoredMembers)) return false
+    // A cover alone is no reason for a refusal. The owner is asked for the whole shape, so messages pass only once, and briefly.
+    return !(isStorageFull && this.isUnanswered && this.context.awaitsOwner(topic))
   }
 
   pass(message: Message): void {
@@ -110,7 +114,7 @@ export class PeerRoute implements PeerMatches {
     if (qos < 2) return noDestinations
     const of = (matches: ReadonlyArray<PeerMatch>) => destinationsOf(matches.map(({ forwarder }) => forwarder.group.groupId))
     if (origin !== undefined) return (this.all ??= of(this.matches))
-    return (this.stored ??= of(this.matches.filter(({ isStored }) => isStored)))
+    return (this.stored ??= of(this.matches.filter(isStoredMatch)))
   }
 
   send(publish: OpenPublish): void {

@@ -15,8 +15,8 @@ export interface PeerMatches {
   readonly count: number
   /** Chooses a shard group for each shared subscription that has members in several, and returns the route for that choice. */
   share(message: Message, route: Route): Route
-  /** Whether a message of the topic counts as stored for the tenant's quota. A mere guess at connected subscribers does not. */
-  mayStore(topic: string): boolean
+  /** Whether a message of the topic counts as stored for the tenant's quota. */
+  mayStore(topic: string, isStorageFull: boolean): boolean
   /** Those that get the message by way of its record in this group's log. */
   destinations(message: Message): Destinations
   /** Forwards a message of QoS 0 that is not retained. */
