@@ -172,9 +172,11 @@ describe.runIf(hasThreads)("socket threads", () => {
       { countMax: 1 },
       function* () {
         const { connect, metric, peers } = yield* start({ kind: "ws", ...at })
-        const { client } = (yield* Effect.replicateEffect(connect, fleetConnectionsMin + 1))[fleetConnectionsMin]
-        yield* echoes(client)
-        expect([isInThread(peers[0]), isInThread(peers[fleetConnectionsMin])]).toEqual([false, threads > 0])
+        let last = (yield* Effect.replicateEffect(connect, fleetConnectionsMin + 1))[fleetConnectionsMin]
+        // Connections stay on the main thread while the thread starts.
+        while (threads > 0 && !isInThread(last.peer)) last = yield* connect
+        yield* echoes(last.client)
+        expect([isInThread(peers[0]), isInThread(last.peer)]).toEqual([false, threads > 0])
         expect(metric("socket_threads")).toBe(threads)
         yield* until("the thread's memory counts", () => budget.clients.threadBytes > 0 === threads > 0)
       },

@@ -1,5 +1,5 @@
 /**
- * Lets the listeners of a `Network` give sockets to worker threads. docs/adr/0035-sockets-in-threads.md describes the design.
+ * Lets the listeners of a `Network` give sockets to worker threads. docs/architecture/runtime.md describes the design.
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import { noBudget } from "@effectmq/runtime/memory/MemoryBudget"

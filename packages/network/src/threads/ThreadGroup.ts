@@ -16,7 +16,7 @@ export interface ThreadOptions {
   readonly countMax: number
   /**
    * For tests. This function takes the place of the measurements of load and memory: while it returns true, every connection goes to a
-   * thread, and otherwise the plain connections return.
+   * thread, even to one that is still starting. Otherwise the plain connections return.
    */
   readonly isForced?: () => boolean
   /** For tests. Default 250 ms. */
@@ -31,6 +31,8 @@ const connectionsPerThread = 64
 
 /** A thread ends after it has been empty for this many ticks. */
 const emptyTicksMax = 40
+/** A thread that has not answered for this long gets no further connections. */
+const lateMsMin = 2000
 /** A thread that has not answered for this long counts as failed. */
 const stuckMsMin = 20_000
 const recallsPerTick = 2048
@@ -69,17 +71,20 @@ export class ThreadGroup {
     return this.options.isForced?.() ?? (this.load.isHigh && (this.size > 0 || this.mayStart()))
   }
 
-  readonly isBehind = (): boolean => this.size > 0 && this.links.some((link) => link.unansweredPings > 1)
+  readonly isBehind = (): boolean => this.size > 0 && this.links.some((link) => link.unansweredPings > 1 && link.sockets.size > 0)
 
-  /** The thread for one more connection. It may still be starting. Returns undefined if the connection must stay on the main thread. */
+  /** The thread for one more connection. This may start a thread for later ones. Returns undefined if the connection must stay on the main thread. */
   choose(): ThreadLink | undefined {
     // The main thread can relieve its memory more precisely.
     if (this.budget.measured.stage >= memoryStage.shedding) return undefined
     let least: ThreadLink | undefined
-    for (const link of this.links) if (least === undefined || link.sockets.size < least.sockets.size) least = link
+    for (const link of this.links)
+      if (this.takesConnections(link) && (least === undefined || link.sockets.size < least.sockets.size)) least = link
     const countEach = this.options.isForced === undefined ? connectionsPerThread : 1
     if (least !== undefined && least.sockets.size < countEach) return least
-    return (this.mayStart() ? this.start() : undefined) ?? least
+    const isStarting = this.links.some((link) => !link.isReady && !this.takesConnections(link))
+    const started = !isStarting && this.mayStart() ? this.start() : undefined
+    return started !== undefined && this.takesConnections(started) ? started : least
   }
 
   async stop(): Promise<void> {
@@ -88,6 +93,11 @@ export class ThreadGroup {
     for (const link of this.links) this.retire(link)
     this.budget.clients.threadBytes = 0
     await Promise.all(this.stopping)
+  }
+
+  /** A thread that fails to start, or that turns out to be stuck, would close every connection that it was given. */
+  private takesConnections(link: ThreadLink): boolean {
+    return link.isReady ? link.unansweredPings * this.tickMs < lateMsMin : this.options.isForced !== undefined
   }
 
   private mayStart(): boolean {
@@ -139,8 +149,10 @@ export class ThreadGroup {
     for (const [link, emptyTicks] of this.emptyTicksByLink) {
       this.emptyTicksByLink.set(link, link.isReady && link.sockets.size === 0 ? emptyTicks + 1 : 0)
       if (link.sockets.size === 0 && emptyTicks >= emptyTicksMax) this.retire(link)
-      else if (link.unansweredPings * this.tickMs >= stuckMsMin) void link.stop("it has stopped answering")
-      else this.ping(link)
+      else if (link.unansweredPings * this.tickMs >= stuckMsMin) {
+        this.noteFailure("it has stopped answering", link.sockets.size)
+        this.retire(link)
+      } else this.ping(link)
       if (!isNeeded) link.recall(recallsPerTick)
     }
     this.budget.clients.threadBytes = this.links.reduce((sum, link) => sum + link.usedBytes, 0)

@@ -151,7 +151,7 @@ export class ThreadedListener implements OffloadedListener, SocketHost {
     for (const connection of this.movers) {
       if (connection.state !== open) continue
       const link = this.group.choose()
-      if (link?.isReady !== true) break
+      if (link === undefined) break
       this.move(connection, link)
     }
     this.movers.clear()
