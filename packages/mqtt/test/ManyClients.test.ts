@@ -119,6 +119,19 @@ it("a takeover publishes no will if the old connection's DISCONNECT still waits 
   expect([old.closed, world.tenant.registry.wills.publishedCount]).toEqual([true, 0])
 })
 
+it("a takeover publishes no will if the old connection's DISCONNECT is still in a socket thread", async () => {
+  const world = await MqttWorld.make()
+  const old = world.connect("device", { will: { topic: "wills", payload: Buffer.from("gone") } })
+  const fetchers: Array<() => void> = []
+  Object.assign(old.machine.connection, { fetchInput: (done: () => void) => fetchers.push(done) })
+  const next = world.connect("device")
+  expect([old.closed, next.machine.state]).toEqual([false, "authenticating"])
+  old.send({ cmd: "disconnect" })
+  fetchers[0]()
+  world.settle()
+  expect([next.machine.state, world.tenant.registry.wills.publishedCount]).toEqual(["connected", 0])
+})
+
 it("messages that one slow write commits are acknowledged in steps, which keep up with new messages", async () => {
   const world = await MqttWorld.make({ sources: 1 })
   world.connect("reader", { clean: false, properties: { sessionExpiryInterval: 60 } }).subscribe("news", { qos: 1 })

@@ -160,6 +160,23 @@ describe.runIf(hasThreads)("socket threads", () => {
     })
   })
 
+  it.live.each(["tcp", "tls"] as const)("hand over the input of a %s client on request, also if it ends", (kind) =>
+    run(forced, function* () {
+      const { connect } = yield* start(kind === "tcp" ? { kind, ...at } : { kind, ...at, tls: serverTls })
+      const { client, peer } = yield* connect
+      yield* echoes(client)
+      const { connection } = peer
+      if (!(connection instanceof StreamConnection)) throw new Error("the connection has an unknown class")
+      const fetched = Effect.callback<string>((resume) =>
+        connection.fetchInput(() => resume(Effect.succeed(peer.received().toString())))
+      )
+      client.write(Buffer.from("last"))
+      expect(yield* fetched).toBe("pinglast")
+      peer.connection.destroy("closed-by-broker")
+      expect([yield* fetched, yield* fetched]).toEqual(["pinglast", "pinglast"])
+    })
+  )
+
   const budgetOf = (limitBytes: number, more: Partial<Measurement> = {}) =>
     new Budget({ limitBytes, workingBytes: limitBytes / 2, spareBytes: limitBytes / 2, ...more })
 

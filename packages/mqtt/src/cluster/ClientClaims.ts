@@ -73,14 +73,19 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       if (count > 0) parts.log("warn", message, count === 1 ? { group, clientId } : { group, clientId, count })
     }
 
-    const answerTo = (...[word, answer, sinceMs = uptimeMs()]: [...Parameters<ClaimHandler>, number?]): void => {
+    const answerTo = (
+      ...[word, answer, sinceMs = uptimeMs(), isFetched = false]: [...Parameters<ClaimHandler>, number?, boolean?]
+    ): void => {
       switch (word.is) {
         case "find": {
           const registry = parts.registry(word.tenant)
+          const client = registry?.get(word.clientId)?.client
+          if (!isFetched && client?.fetchInput !== undefined)
+            return client.fetchInput(() => isOver || answerTo(word, answer, sinceMs, true))
           // The input of a moving client may hold publishes and a DISCONNECT, which come before the takeover.
-          if (registry?.get(word.clientId)?.client instanceof ParkedClient && uptimeMs() - sinceMs < parkedMsMax)
+          if (client instanceof ParkedClient && uptimeMs() - sinceMs < parkedMsMax)
             return void time.after(againMs, () => isOver || answerTo(word, answer, sinceMs))
-          registry?.get(word.clientId)?.client?.handleWaitingInput?.()
+          client?.handleWaitingInput?.()
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
           if (registry === undefined) return answer(found)

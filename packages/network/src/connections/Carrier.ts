@@ -36,6 +36,8 @@ export interface Carrier<C> {
   unreadBytes?(connection: C): number
   /** The output that the carrier has taken, and still holds in the process. */
   unsentBytes?(connection: C): number
+  /** Present if another thread reads the socket. Calls back once the input that has reached the socket so far has left that thread. */
+  fetchInput?(connection: C, done: () => void): void
   pauseReading(connection: C): void
   resumeReading(connection: C): void
 }

@@ -212,6 +212,11 @@ export class StreamConnection extends ConnectionOutput implements Connection {
     return this.home.input.release(this)
   }
 
+  fetchInput(done: () => void): void {
+    if (this.carrier.fetchInput === undefined) done()
+    else this.carrier.fetchInput(this, done)
+  }
+
   /** Tells the handler that the node stops. */
   onShutdown(): void {
     this.handleWaitingInput()

@@ -14,6 +14,8 @@ import type { TcpHandle } from "../sockets/TcpHandles.js"
 export type Command =
   | { readonly kind: "end"; readonly reason: CloseReason }
   | { readonly kind: "abort" }
+  /** The thread answers with `fetched` once it has read the socket. */
+  | { readonly kind: "fetch" }
   /** Asks for the handle of a plain connection. No output follows until the note `returned` or the report `kept` has arrived. */
   | { readonly kind: "recall" }
 
@@ -29,6 +31,7 @@ export type Report =
   /** The peer has ended its output, or it has broken the rules of WebSocket, which `reason` then names. */
   | { readonly kind: "ended"; readonly reason?: CloseReason }
   | { readonly kind: "kept" }
+  | { readonly kind: "fetched" }
   /** This is the last event. */
   | { readonly kind: "closed"; readonly failure: CloseReason | undefined }
 

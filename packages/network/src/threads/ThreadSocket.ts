@@ -78,6 +78,8 @@ export class ThreadSocket {
   /** The rest of the buffer that the connection is sending. */
   private unsent: Buffer | undefined = undefined
   private writer: WebSocketWriter | undefined = undefined
+  /** The callers of `fetchInput` that have no answer yet, oldest first. */
+  private fetchers: Array<() => void> | undefined = undefined
 
   constructor(
     readonly id: number,
@@ -121,9 +123,18 @@ export class ThreadSocket {
       case "kept":
         this.flags = (this.flags & ~recalling) | kept
         return this.has(ending) ? this.end(this.connection) : this.sendUnsent()
+      case "fetched":
+        return this.fetchers?.shift()?.()
       case "closed":
         return this.onClosed(report.failure)
     }
+  }
+
+  fetchInput(done: () => void): void {
+    if (this.has(closed)) return done()
+    this.fetchers ??= []
+    this.fetchers.push(done)
+    this.link.channel.sendEvent(this.id, { kind: "fetch" })
   }
 
   /** Asks the thread for the handle of a plain connection. */
@@ -143,6 +154,7 @@ export class ThreadSocket {
     if (this.has(aborted)) handleCarrier.abort(connection)
     else if (this.has(ending)) handleCarrier.end(connection)
     else if (unsent !== undefined && handleCarrier.send(connection, unsent)) connection.onSent()
+    this.answerFetchers()
   }
 
   onThreadEnded(reason: CloseReason): void {
@@ -192,6 +204,12 @@ export class ThreadSocket {
     // A protocol may have paused until its output drains.
     if (this.held !== undefined) this.sendUnsent()
     this.handleHeld()
+    this.answerFetchers()
+  }
+
+  /** The thread has given the socket up, so it sends no further input or answers. */
+  private answerFetchers(): void {
+    for (const done of this.fetchers?.splice(0) ?? []) done()
   }
 
   private noteTransfer(connection: StreamConnection, bytes: number): void {
@@ -301,6 +319,7 @@ export const threadCarrier: Carrier<StreamConnection> = {
   abort: (connection) => socketOf(connection).abort(),
   unreadBytes: (connection) => socketOf(connection).held?.bytes ?? 0,
   unsentBytes: (connection) => socketOf(connection).unconfirmedBytes,
+  fetchInput: (connection, done) => socketOf(connection).fetchInput(done),
   pauseReading: (connection) => socketOf(connection).pause(),
   resumeReading: (connection) => socketOf(connection).resume()
 }

@@ -54,6 +54,12 @@ export class ClientConnection extends ConnectionMachine {
     return this.awaitsInterceptor || (this.hasYielded && mayWait)
   }
 
+  fetchInput(done: () => void): void {
+    const connection: typeof this.connection & { fetchInput?(done: () => void): void } = this.connection
+    if (connection.fetchInput === undefined) done()
+    else connection.fetchInput(done)
+  }
+
   handleWaitingInput(): void {
     this.connection.handleWaitingInput()
     if (this.parser.deferredBytes > 0) this.handleAllRead()

@@ -50,6 +50,8 @@ export interface SessionOutput {
   reviewRights?(): Iterable<void>
   /** Called before a takeover, because a DISCONNECT that still waits for its turn would discard the will [MQTT-3.14.4-3]. */
   handleWaitingInput?(): void
+  /** Called before `handleWaitingInput`, because that DISCONNECT may still be in a socket thread. It usually calls back at once. */
+  fetchInput?(done: () => void): void
   /** Ends the connection, in version 5 with DISCONNECT. */
   end(reasonCode: number, reasonString: string): void
 }

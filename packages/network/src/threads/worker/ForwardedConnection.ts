@@ -78,6 +78,8 @@ export class ForwardedConnection implements WebSocketConnection {
 
   onCommand(command: Command): void {
     if (command.kind === "abort") return this.abort()
+    // The turn that is under way may be past reading.
+    if (command.kind === "fetch") return void setImmediate(() => setImmediate(() => this.report({ kind: "fetched" })))
     if (command.kind === "end") this.endReason = command.reason
     this.lastCommand = command.kind
     this.runLastCommand()

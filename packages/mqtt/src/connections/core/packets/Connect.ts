@@ -270,7 +270,8 @@ const admitAlive = (
       else settled()
     })
   }
-  if (registry.get(machine.clientId)?.client === undefined) {
+  const former = registry.get(machine.clientId)?.client
+  if (former === undefined) {
     return account.claimConnection((isGranted) => {
       if (machine.state === "authenticating") admit(machine, admission, data, isGranted)
       settled()
@@ -278,20 +279,21 @@ const admitAlive = (
   }
   const isBehind = () => registry.get(machine.clientId)?.client?.isBehindInterceptor === true
   const wasBehind = isBehind()
+  const takeOver = () => {
+    registry.get(machine.clientId)?.client?.handleWaitingInput?.()
+    if ((wasBehind || isBehind()) && waitCount < takeoverWait.countMax) {
+      const again = () =>
+        machine.state === "authenticating" ? admitAlive(machine, admission, data, settled, waitCount + 1) : settled()
+      return void space.time.after(takeoverWait.pauseMs, again)
+    }
+    // The new connection takes the place of the old one.
+    if (machine.state === "authenticating") admit(machine, admission, data, true)
+    settled()
+  }
   // The turn that is under way may be past reading.
-  space.time.afterTick(() =>
-    space.time.afterTick(() => {
-      registry.get(machine.clientId)?.client?.handleWaitingInput?.()
-      if ((wasBehind || isBehind()) && waitCount < takeoverWait.countMax) {
-        const again = () =>
-          machine.state === "authenticating" ? admitAlive(machine, admission, data, settled, waitCount + 1) : settled()
-        return void space.time.after(takeoverWait.pauseMs, again)
-      }
-      // The new connection takes the place of the old one.
-      if (machine.state === "authenticating") admit(machine, admission, data, true)
-      settled()
-    })
-  )
+  const awaitReading = () => space.time.afterTick(() => space.time.afterTick(takeOver))
+  if (former.fetchInput === undefined) awaitReading()
+  else former.fetchInput(awaitReading)
 }
 
 /** A tenant without room may still set a will of this size, because its consumers may be what frees space. */
