@@ -18,7 +18,7 @@ import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { Controller } from "@effectmq/metadata/Controller"
-import type { Metadata } from "@effectmq/metadata/Metadata"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { HeapWatch } from "@effectmq/metrics/process/HeapWatch"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
@@ -26,6 +26,7 @@ import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import type { Connection } from "@effectmq/network/connections/Connection"
 import type { ListenError } from "@effectmq/network/listeners/ListenError"
 import type { BoundListener } from "@effectmq/network/listeners/Listener"
+import { ProcessChannel } from "@effectmq/network/moves/ProcessChannel"
 import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { Audit } from "@effectmq/security/Audit"
@@ -265,15 +266,29 @@ const make = (given: AmqpServerOptions) =>
       (output, word) => new Amqp10Connection(output, context, connections, word as RelayedPeer)
     ) ?? Effect.void
     const listeners: Array<BoundListener> = []
+    const channel = yield* ProcessChannel
+    const moves =
+      channel &&
+      new (yield* Effect.promise(() => import("./amqp091/moves/ConnectionMoves.js"))).ConnectionMoves({
+        channel,
+        context,
+        connections,
+        listeners,
+        metadata: yield* Metadata,
+        run: runFork,
+        isStopping: () => changes.isStopping,
+        hasSteppedDown: () => groups?.stepDown?.isActive() === true
+      })
+    const make091 = (output: Connection): AmqpConnection => {
+      const connection = new AmqpConnection(output, context, connections)
+      moves?.watch(connection)
+      return connection
+    }
     for (const listener of given.listeners) {
       const accept = (connection: Connection) => {
         // Clients try their next address after a socket that closes, but not all do so after a refused login.
         if (changes.isStopping) connection.close("drain")
-        return new ProtocolChoice(
-          connection,
-          (output) => new AmqpConnection(output, context, connections),
-          (output) => new Amqp10Connection(output, context, connections)
-        )
+        return new ProtocolChoice(connection, make091, (output) => new Amqp10Connection(output, context, connections))
       }
       const bound = yield* listenForClients(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
@@ -281,17 +296,18 @@ const make = (given: AmqpServerOptions) =>
     const stop = Effect.suspend(() => {
       if (changes.isStopping) return Effect.void
       changes.isStopping = true
-      return Effect.andThen(stopClients(connections), hosts.stopMirrors)
+      return Effect.all([moves?.stop ?? Effect.void, stopClients(connections), hosts.stopMirrors], { discard: true })
     })
     groups?.beforeStop(stop)
     yield* Effect.addFinalizer(() => stop)
     const clients = function* (tenant: string): Iterable<AmqpClient> {
       for (const connection of connections) {
-        const { clientId, opened, output, sinceMs, username } = connection
+        const { clientId, formerId, opened, output, sinceMs, username } = connection
         if (opened === undefined || tenantOfHost(opened.host.name, defaultTenant) !== tenant) continue
         const end = (reason?: string) => connection.endByOperator(reason)
         yield {
           id: output.id,
+          formerId,
           identity: connection,
           clientId,
           user: username,

@@ -50,6 +50,10 @@ export class ClientCounts {
     if (this.add(user, connections, channels).isReported || this.ports.isLimited(user)) this.report(user)
   }
 
+  isLimited(user: string): boolean {
+    return this.ports.isLimited(user)
+  }
+
   channelsOf(user: string): number {
     return (this.ownByUser.get(user)?.channels ?? 0) + this.elsewhere(user, "channels")
   }

@@ -20,6 +20,7 @@ import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { NamesQuery } from "@effectmq/schemas/admin/Queries"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import * as Effect from "effect/Effect"
+import { connectionIdOf } from "../connections/connectionIdOf.js"
 import type { AmqpClient } from "../connections/AmqpClient.js"
 import { AmqpServer } from "../AmqpServer.js"
 import { tableToJson } from "../codec/JsonTable.js"
@@ -209,7 +210,7 @@ const listConnections = handle(amqpRoutes, "GET /amqp-connections", function* (r
   /** Returns whether the list has room for more. */
   const add = (client: AmqpClient): boolean => {
     const { address, sinceMs, user = null } = client
-    const id = `amqp-${nodeId}-${client.id}`
+    const id = connectionIdOf(nodeId, client, client.formerId)
     const details = (wished.id ?? id) === id ? client.details() : undefined
     if (details === undefined) return true
     const trafficRates = details.traffic && client.identity && ratesOf(client.identity, details.traffic, performance.now())
@@ -233,7 +234,7 @@ const endConnection = handle(amqpRoutes, "DELETE /amqp-connections/:id", functio
   const [tenantId, id, reason] = [yield* tenant, request.params.id, yield* closeReason]
   const { "node.id": nodeId } = yield* settings
   for (const client of yield* visibleClients(tenantId)) {
-    if (`amqp-${nodeId}-${client.id}` === id) return yield* closeConnection(tenantId, client, reason)
+    if (connectionIdOf(nodeId, client, client.formerId) === id) return yield* closeConnection(tenantId, client, reason)
   }
   return yield* notFound(`there is no connection ${id}`)
 })

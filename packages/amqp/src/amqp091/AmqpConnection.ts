@@ -31,6 +31,7 @@ import { as091 } from "../messages/Formats.js"
 import { accessRefused } from "../connections/HostClient.js"
 import { connectionDetails } from "./connectionDetails.js"
 import { channelClosed, channelOpened, connectionEnded } from "../events/clientLifecycle.js"
+import type { MovedConnection } from "./moves/MovedConnection.js"
 import type { ServedConnection } from "../connections/ServedConnection.js"
 import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 
@@ -45,7 +46,9 @@ const noMemory = () => new AmqpError("resourceError", "no memory is left for unf
 export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
   /** When the newest chunk came, wall-clock ms. Without an initial number V8 stores a reference, which the chunk's messages share. */
   receivedAtMs: number
-  readonly sinceMs: number
+  sinceMs: number
+  formerId: string | undefined = undefined
+  putsBack: DispatchedConnection["putsBack"] = undefined
   username: string | undefined = undefined
   /** Its name, as the client gave it. */
   clientId = ""
@@ -75,7 +78,7 @@ export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
   alarm: string | undefined
   private isBlocked = false
   private heartbeatMs = 0
-  private heartbeatDueMs = 0
+  heartbeatDueMs = 0
   private readonly channelsById = new Map<number, Channel>()
   private recent: Channel | undefined = undefined
   private isFlushDue = false
@@ -87,8 +90,8 @@ export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
     readonly context: ConnectionContext,
     /** All that are open; this one is in it while it is. */
     private readonly all: Set<AmqpConnection> | Set<ServedConnection>,
-    /** Another node has let it in, and relays it. */
-    relayed?: RelayedClient
+    /** Another node has let it in, and relays it. For `moved`, the caller calls `arrive`. */
+    origin?: RelayedClient | "moved"
   ) {
     all.add(this)
     this.sinceMs = this.receivedAtMs = context.nowMs()
@@ -99,8 +102,8 @@ export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
     this.alarm = context.blockedBy()
     this.handshake = new Handshake(this)
     context.counters.connections++
-    if (relayed === undefined) this.handshake.begin()
-    else this.handshake.relayed(relayed)
+    if (origin === undefined) this.handshake.begin()
+    else if (origin !== "moved") this.handshake.relayed(origin)
   }
 
   get channels(): Iterable<Channel> {
@@ -186,6 +189,36 @@ export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
     this.output.setIdleTimeout(0)
     this.output.handTo(take(this.splitter.takeHeld()))
     this.intake.resume(waitsFor.answer)
+  }
+
+  /** Ends the login and the channels without events, because another process continues them. Returns the unhandled input. */
+  leave(): Buffer {
+    this.context.counters.channels -= this.channelsById.size
+    this.channelsById.clear()
+    this.opened?.left()
+    this.opened = undefined
+    return Buffer.concat(this.splitter.takeHeld())
+  }
+
+  /** Continues a connection that has left another process. Its rights may have changed since `opened` was reserved. */
+  arrive(moved: MovedConnection, opened: OpenedHost): void {
+    this.handshake.moved(moved, opened)
+    this.formerId = moved.id
+    this.username = moved.username
+    this.sinceMs = moved.sinceMs
+    this.heartbeatDueMs = moved.heartbeatDueMs
+    try {
+      for (const { hasConfirms, id, ...settings } of moved.channels) {
+        opened.usage?.addChannel()
+        this.context.counters.channels++
+        const channel = Object.assign(new Channel(this, id, opened.host, opened.rights), settings)
+        this.channelsById.set(id, channel)
+        if (hasConfirms) channel.enableConfirms()
+      }
+    } catch (error) {
+      this.failed(undefined, error, undefined)
+    }
+    this.reviewRights()
   }
 
   /** Frames wait from now on, until `release` was called as often. */

@@ -11,7 +11,7 @@ import { type Intake, waitsFor } from "../connections/Intake.js"
 import { afterClose } from "../messages/DroppedMessages.js"
 import type { Channel } from "./Channel.js"
 import type { ChannelConnection } from "./ChannelConnection.js"
-import { type FrameSink, FrameType } from "./codec/Frames.js"
+import { frameHeadBytes, type FrameSink, FrameType } from "./codec/Frames.js"
 import { readMethod } from "./codec/MethodCodec.js"
 import { isPublish } from "./codec/PublishReader.js"
 import { handleMethod } from "./handleMethod.js"
@@ -31,6 +31,8 @@ export interface DispatchedConnection
   readonly unconfirmedIds: ReadonlySet<number> | undefined
   readonly holds: number
   readonly alarm: string | undefined
+  /** Is asked before each method while the connection may still move. If it returns true, it has paused the intake, and the frame comes again. */
+  readonly putsBack: ((channel: Channel, bytes: Buffer, start: number, end: number) => boolean) | undefined
   channelOf(channelId: number): Channel | undefined
   openChannel(channelId: number, opened: OpenedHost): void
   block(reason: string): void
@@ -50,6 +52,10 @@ export class FrameDispatcher implements FrameSink {
         throw new AmqpError("frameError", `a frame of the unknown type ${type}`)
       if (channel !== undefined && !channel.isClosing) {
         if (type === FrameType.method) {
+          if (connection.putsBack?.(channel, bytes, start, end) === true) {
+            connection.intake.charge(0)
+            return start - frameHeadBytes
+          }
           if (!isPublish(bytes, start) || channel.publishing.isOpen) this.method(channel, bytes, start, end)
           else if (connection.alarm === undefined) next = channel.publishing.begin(bytes, start, end, connection.frameMax)
           else {

@@ -101,15 +101,42 @@ export class Handshake implements LoginWaiter {
 
   /** All up to connection.open was said on another node. */
   relayed(client: RelayedClient): void {
+    const { context, output } = this.connection
+    this.restore(client)
+    this.loggedIn = context.relayed(client, output.remoteAddress, output.transport)
+    this.open(client.virtualHost)
+  }
+
+  /** Another process has answered connection.open too. */
+  moved(client: RelayedClient, opened: OpenedHost): void {
+    this.restore(client)
+    this.run(opened)
+  }
+
+  /** The result of the handshake, for another node or process. */
+  describe(virtualHost: string, principal: RelayedClient["principal"]): RelayedClient {
+    const { connection, heartbeatSeconds } = this
+    const { channelMax, clientId, frameMax } = connection
+    const clientProperties = tableText(connection.clientProperties)
+    return { principal, clientId, virtualHost, clientProperties, channelMax, frameMax, heartbeatSeconds }
+  }
+
+  private restore({ channelMax, clientId, clientProperties, frameMax, heartbeatSeconds, principal }: RelayedClient): void {
     const { connection } = this
-    const { channelMax, clientProperties, frameMax, heartbeatSeconds, principal, virtualHost } = client
     this.knowClient(readTable(new ByteReader(Buffer.from(clientProperties, "base64"))))
     connection.username = principal.user
-    connection.clientId = client.clientId
+    connection.clientId = clientId
     followPacketTrace(connection)
     connection.tuned(channelMax, frameMax, heartbeatSeconds)
-    this.loggedIn = connection.context.relayed(client, connection.output.remoteAddress, connection.output.transport)
-    this.open(virtualHost)
+  }
+
+  private run(opened: OpenedHost): void {
+    const { connection } = this
+    connection.opened = opened
+    connection.budget.tenant = opened.tenant ?? ""
+    connection.followAlarm()
+    this.stage = "running"
+    connection.output.established()
   }
 
   method(method: Method): void {
@@ -260,15 +287,11 @@ export class Handshake implements LoginWaiter {
       } else if (connection.isClosed) {
         opened.left()
       } else {
-        connection.opened = opened
         // The name beside a token is not checked, and `user_id` is checked against this one.
         const principal = opened.principal()
         if (principal?.external !== undefined) connection.username = principal.user
-        connection.budget.tenant = opened.tenant ?? ""
-        connection.followAlarm()
+        this.run(opened)
         connectionOpened(connection, "AMQP 0-9-1")
-        this.stage = "running"
-        connection.output.established()
         connection.send(0, "connection.open-ok", { knownHosts: "" })
       }
       connection.release()
@@ -278,17 +301,9 @@ export class Handshake implements LoginWaiter {
 
   /** From here on the client speaks with the node that has the virtual host. */
   private relay(virtualHost: string, { home, principal }: HostElsewhere): void {
-    const { connection, heartbeatSeconds } = this
-    const { channelMax, clientId, clientProperties, context, frameMax, output } = connection
-    const word: RelayedClient = {
-      principal,
-      clientId,
-      virtualHost,
-      clientProperties: tableText(clientProperties),
-      channelMax,
-      frameMax,
-      heartbeatSeconds
-    }
+    const { connection } = this
+    const { context, output } = connection
+    const word = this.describe(virtualHost, principal)
     const { relay } = context
     if (relay === undefined) return
     // The frame that asked for it is still being taken, and those behind it are not held yet.

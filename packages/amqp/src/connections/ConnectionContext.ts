@@ -70,6 +70,14 @@ export interface RelayedClient {
   readonly heartbeatSeconds: number
 }
 
+/** What another process needs to continue a login. */
+export interface PortableLogin {
+  readonly principal: Principal
+  /** See `proofOf` of the authenticator. */
+  readonly proof?: string | undefined
+  readonly mechanism?: string | undefined
+}
+
 export interface OpenedHost {
   readonly host: VirtualHost
   readonly rights: NameRights
@@ -90,6 +98,8 @@ export interface OpenedHost {
   readonly usage?: ConnectionUsage | undefined
   /** Authenticates the same user again, with another password or token. */
   updateSecret(secret: Buffer, done: SecretUpdated): void
+  /** Returns undefined if the login must stay in this process. */
+  portableLogin?(): PortableLogin | undefined
   /** The connection is over. */
   left(): void
   /** Whether the client may still be here: after a new secret, or a change of its rights. */
@@ -158,7 +168,7 @@ export interface ConnectionContext {
   /** The user name of a client that logs in with this certificate. */
   userOfCertificate(certificate: PeerCertificate): string | undefined
   /** Of a client that another node has let in. */
-  relayed(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
+  relayed(client: PortableLogin & Pick<RelayedClient, "clientId">, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */
   readonly relay?: Pick<RelayService, "pass"> | undefined
   /** By the whole name of the address they gave out. */

@@ -23,7 +23,8 @@ export const waitsFor = {
   drain: 64,
   host: 128,
   stop: 256,
-  interceptor: 512
+  interceptor: 512,
+  move: 1024
 } as const
 
 /** How often a waiting publisher checks whether storage has caught up. */
@@ -75,6 +76,10 @@ export class Intake {
   /** Whether it has read frames that it will take soon. */
   get isBusy(): boolean {
     return this.isStopped && (this.reasons & (waitsFor.alarm | waitsFor.drain)) === 0
+  }
+
+  waitsOnlyFor(reason: number): boolean {
+    return this.reasons === reason
   }
 
   /** Passes the waiting frames to a connection that has ended, so that it counts the messages among them. */

@@ -18,6 +18,7 @@ import type {
   LoginRequest,
   OpenedHost,
   OpenRefusal,
+  PortableLogin,
   RelayedClient,
   SecretUpdated
 } from "./ConnectionContext.js"
@@ -237,6 +238,14 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
         updateSecret: (secret: Buffer, done: SecretUpdated) => void run(updateSecret(client, request, secret, done)),
         mechanism: request.mechanism || undefined,
         usage,
+        portableLogin: () => {
+          // During a move, both processes count the connection. That must not use up a limit, or look like a second login to a watcher.
+          const isCounted = cluster?.isLimited(user) !== false || client.account.quota().connectionsMax !== undefined
+          const { adopt, holds, proofOf } = parts.authenticator
+          if (isCounted || parts.watch !== undefined || (holds !== undefined && adopt === undefined)) return undefined
+          const { principal } = client.subject
+          return { principal, proof: proofOf?.call(parts.authenticator, principal), mechanism: request.mechanism }
+        },
         left: () => {
           if (hasLeft) return
           hasLeft = true
@@ -285,7 +294,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
       return parts.authenticator.certificateUser?.({ certificate, certificateCommonName: given.commonName }) ?? given.commonName
     },
     relayed: (
-      { clientId, principal }: Pick<RelayedClient, "principal" | "clientId">,
+      { clientId, mechanism = "", principal, proof }: PortableLogin & Pick<RelayedClient, "clientId">,
       address: string,
       transport?: string
     ): LoggedIn => ({
@@ -293,12 +302,13 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
         const request = {
           username: principal.user,
           password: undefined,
-          mechanism: "",
+          mechanism,
           address,
           clientId,
           transport
         }
-        run(Effect.map(open(request, login.adopt(principal), name, onExpired), opened))
+        const adopted = parts.authenticator.adopt?.(principal, proof) ?? principal
+        run(Effect.map(open(request, adopted, name, onExpired), opened))
       }
     }),
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void => {

@@ -9,6 +9,8 @@ import type { Intake } from "./Intake.js"
 export interface ServedConnection extends HostConnection {
   readonly output: Connection
   readonly sinceMs: number
+  /** Its id in the process that it has come from. */
+  readonly formerId?: string | undefined
   readonly intake: Intake
   readonly hasOpenConfirms: boolean
   details(): AmqpConnectionDetails

@@ -3,6 +3,7 @@
  *
  * Events wait for a later turn, because they arise in the middle of changes to connections and virtual hosts.
  */
+import { connectionIdOf } from "../connections/connectionIdOf.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
@@ -60,8 +61,8 @@ export class EventPublisher implements EventSink {
 
   constructor(private readonly ports: EventPorts) {}
 
-  connectionName({ id, remoteAddress, remotePort }: Parameters<EventSink["connectionName"]>[0]): string {
-    return `${remoteAddress}:${remotePort} -> amqp-${this.ports.nodeId}-${id}`
+  connectionName(connection: Parameters<EventSink["connectionName"]>[0], formerId?: string): string {
+    return `${connection.remoteAddress}:${connection.remotePort} -> ${connectionIdOf(this.ports.nodeId, connection, formerId)}`
   }
 
   publish(routingKey: string, headers: Event["headers"]): void {

@@ -10,13 +10,14 @@ interface Client {
   readonly output: Connection
   readonly opened?: OpenedHost | undefined
   readonly clientId: string
+  readonly formerId?: string | undefined
   readonly username: string | undefined
 }
 
 const publish = (client: Client, routingKey: string, headersOf: (connectionName: string) => object): void => {
   const { context, opened, output, username } = client
   const common = { vhost: opened?.host.name, user_who_performed_action: username }
-  context.events?.publish(routingKey, { ...headersOf(context.events.connectionName(output)), ...common })
+  context.events?.publish(routingKey, { ...headersOf(context.events.connectionName(output, client.formerId)), ...common })
 }
 
 const connectionHeaders = ({ clientId, opened, output, username }: Client, name: string) => ({

@@ -45,6 +45,8 @@ export type CloseReason =
   | "certificate-revoked"
   /** The protocol's handler threw: a bug of ours, logged with its stack; only this connection pays. */
   | "handler-fault"
+  /** Another process of the node serves the connection from now on. */
+  | "moved"
 
 export interface Connection {
   /** Unique while the process lives. */

@@ -184,14 +184,25 @@ export class ConnectionHome implements ConnectionHost {
     peer: PeerAddress,
     certificate: PeerCertificate | undefined
   ): StreamConnection {
+    this.accepted.value += 1
+    return this.adopt(carrier, socket, peer, certificate, this.acceptor)
+  }
+
+  /** `accept` without the count, which a connection from another process already has. */
+  adopt(
+    carrier: Carrier<StreamConnection>,
+    socket: unknown,
+    peer: PeerAddress,
+    certificate: PeerCertificate | undefined,
+    acceptor: ConnectionAcceptor
+  ): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
     // `noBudget` outlives every node, so it must not keep a listener in memory.
     if (this.memoryBudget !== noBudget) this.memoryBudget.clients.consumers.add(this)
     this.connections.add(connection)
     this.newestId = connection.id
     this.deadlines.watch(connection)
-    this.accepted.value += 1
-    connection.handler = this.acceptor(connection)
+    connection.handler = acceptor(connection)
     return connection
   }
 

@@ -127,6 +127,11 @@ export class AcceptGate {
     return false
   }
 
+  /** `takePlaces` for a connection that stays in another process if this fails, which is therefore no refusal. */
+  reservePlaces(address: string): boolean {
+    return this.admission.reserve(address)
+  }
+
   releasePlaces(address: string): void {
     this.admission.leave(address, true)
   }

@@ -30,6 +30,14 @@ export class Admission {
     return this.limits.acquire() ? undefined : "total-limit"
   }
 
+  /** `enter` and `place` for a connection that has already passed the rate of another process. */
+  reserve(address: string): boolean {
+    if (this.closed || this.lacksMemory(0) || !this.limits.acquire()) return false
+    if (this.limits.acquireAddress(address)) return true
+    this.limits.release()
+    return false
+  }
+
   /** Whether memory is used up, and more than a few connections are open beside the `ownCount` of the caller. */
   lacksMemory(ownCount: number): boolean {
     return (

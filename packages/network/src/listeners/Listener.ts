@@ -12,6 +12,8 @@ import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
 import type { CloseReason, ConnectionAcceptor, PeerCertificate, TransportKind } from "../connections/Connection.js"
+import type { PeerAddress } from "../connections/Carrier.js"
+import { type ReservedPlace, reservePlace } from "./reservePlace.js"
 import { ConnectionLimits } from "../ConnectionLimits.js"
 import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
 import { TokenBucket } from "../budgets/core/TokenBucket.js"
@@ -51,6 +53,8 @@ export interface BoundListener {
   dismissClients(): void
   /** Ends each connection for whose client certificate `reasonOf` gives a reason. A listener without TLS lacks this member. */
   readonly reviewCertificates?: (reasonOf: (certificate: PeerCertificate) => CloseReason | undefined) => void
+  /** Reserves a place for a connection from another process. Only a plain TCP listener without the PROXY protocol has this member. */
+  readonly reserve?: (peer: PeerAddress) => ReservedPlace | undefined
   /** Other limits from now on. */
   configure(limits: ListenerLimits): void
   /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */
@@ -229,8 +233,10 @@ export const listen = (
         const reason = connection.peerCertificate && reasonOf(connection.peerCertificate)
         if (reason !== undefined) connection.destroy(reason)
       })
+    const site = handles && (offloaded?.site ?? { handles, onClosed: (address: string) => gate.releasePlaces(address) })
     return {
       ...(tls !== undefined && { reviewCertificates }),
+      ...(kind === "tcp" && site !== undefined && { reserve: (peer: PeerAddress) => reservePlace(gate, home, site, peer) }),
       ...listenPlace({ kind, host: bound.address, port: bound.port }),
       connections: () => home.connections.size,
       dismissClients: () => home.dismissAll(),

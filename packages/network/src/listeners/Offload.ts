@@ -8,6 +8,8 @@ import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { PeerAddress } from "../connections/Carrier.js"
 import type { ConnectionHome } from "../connections/ConnectionHome.js"
+import type { StreamConnection } from "../connections/StreamConnection.js"
+import type { HandleSite } from "../sockets/HandleCarrier.js"
 import type { TcpHandle } from "../sockets/TcpHandles.js"
 import type { AcceptGate, Arrival } from "./AcceptGate.js"
 import type { HandshakeSettings } from "./makeHandshakeStages.js"
@@ -24,6 +26,8 @@ export interface ListenerParts {
 }
 
 export interface OffloadedListener {
+  /** A plain connection on this site moves to a thread when the load calls for it. */
+  readonly site: HandleSite<StreamConnection>
   /** Whether the connection that has just arrived is to be taken. If so, the caller calls `take` or `takeSocket` at once, or refuses it. */
   readonly wantsNext: () => boolean
   /** Whether input may be waiting in a thread, so that deadlines must not advance. */

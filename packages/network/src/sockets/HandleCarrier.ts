@@ -24,6 +24,8 @@ const shutDown = 16
 const closing = 32
 const writing = 64
 const outputEnded = 128
+/** The connection is offered to another process, so nothing is read from its socket. */
+const suspended = 256
 
 /** With reads and writes up to this size, the system calls cost more than the bytes. */
 export const shortTransferBytesMax = 4096
@@ -76,10 +78,32 @@ class CarriedHandle<C extends CarriedConnection> implements HandleOwner {
   }
 
   release(transfer: Transfer): boolean {
-    if (this.has(endRead | closing | writing | outputEnded)) return false
+    if (this.has(endRead | closing | writing | outputEnded | suspended)) return false
     if (!transfer(this.handle, { isPaused: this.has(paused), held: this.held })) return false
     this.flags |= closing
     this.held = undefined
+    return true
+  }
+
+  suspend(): boolean {
+    if (this.has(endRead | closing | outputEnded)) return false
+    this.flags |= suspended
+    this.setReading(false)
+    return true
+  }
+
+  continue(): void {
+    this.flags &= ~suspended
+    if (this.has(readingStopped) && (this.held?.length ?? 0) < heldBytesMax) this.setReading(true)
+  }
+
+  surrender(take: (handle: TcpHandle, held: Buffer | undefined) => void): boolean {
+    if (this.has(closing | writing)) return false
+    this.flags |= closing
+    take(this.handle, this.held)
+    this.held = undefined
+    this.connection.onFailed("moved")
+    this.onClosed()
     return true
   }
 
@@ -226,6 +250,17 @@ export const carryHandle = <C extends CarriedConnection>(
  */
 export const releaseHandle = (connection: CarriedConnection, transfer: Transfer): boolean =>
   carriedOf(connection).release(transfer)
+
+/** Stops reading until `continueHandle` or `surrenderHandle`. Returns false if either side has begun to end the connection. */
+export const suspendHandle = (connection: CarriedConnection): boolean => carriedOf(connection).suspend()
+
+export const continueHandle = (connection: CarriedConnection): void => carriedOf(connection).continue()
+
+/** Gives a suspended handle and its unread input to `take`, and ends the connection here. Returns false if a write is pending. */
+export const surrenderHandle = (
+  connection: CarriedConnection,
+  take: (handle: TcpHandle, held: Buffer | undefined) => void
+): boolean => carriedOf(connection).surrender(take)
 
 /** Continues a connection on a handle that has come from another thread. It does not report its first `quietTransfers`. */
 export const adoptHandle = <C extends CarriedConnection>(

@@ -67,11 +67,12 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
       Effect.provideService(run(ownOf(settings), { readAgain, ...own, ...more }), StartsWithAllNodes, isLocalNode())
     if (part === undefined) return yield* Effect.mapError(serve({}), asFailure)
     const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/presets/ProcessProtocols"))
+    const { provideProcessChannel } = yield* Effect.promise(() => import("@effectmq/server/processes/ProcessChannels"))
     const running = serve({
       isQuiet: part.index > 1,
       protocols: protocolsOfProcess(part, parts?.protocols),
       reservedPorts: part.reservedPorts ?? []
-    })
+    }).pipe(provideProcessChannel(part, ownOf(settings).settings["node.id"]))
     const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/processes/OtherProcesses"))
     const { processCounter, runUntilRetired } = yield* processFolders
     const runWith = (retirement?: Retirement) =>

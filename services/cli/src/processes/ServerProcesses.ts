@@ -65,6 +65,8 @@ export const runProcesses = (
     const workers = new Map<number, Worker>()
     const restored = new Set<number>()
     const answerPortClaims = portClaims()
+    const { envelopeRelay } = yield* Effect.promise(() => import("@effectmq/server/processes/ProcessChannels"))
+    const relayEnvelopes = envelopeRelay(workers)
     let hasServed = false
     let isStopping = false
     // Sending fails for one that has just ended. It asks again after its restart.
@@ -106,6 +108,7 @@ export const runProcesses = (
         workers.set(part.index, worker)
         closeStrandedSockets(worker)
         answerPortClaims(worker)
+        relayEnvelopes(worker)
         // Handing a socket to one that has just died fails. That must not end this process, and with it all others.
         worker.on("error", (error: NodeJS.ErrnoException) => {
           if (error.code !== "EPIPE" && error.code !== "ECONNRESET") throw error

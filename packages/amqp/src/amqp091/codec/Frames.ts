@@ -24,7 +24,8 @@ export class BrokenFrame extends BytesError {}
 export interface FrameSink {
   /**
    * A whole frame: its payload is `bytes[start, end)`. Answers where to go on in `bytes`: `end + 1`, or further on where it took the
-   * frames behind it as well; -1: nothing more now, what follows is kept for `resume`.
+   * frames behind it as well; -1: nothing more now, what follows is kept for `resume`. After `stop`, the position of the frame's own
+   * head keeps this frame too.
    */
   frame(type: number, channel: number, bytes: Buffer, start: number, end: number): number
 }
@@ -127,7 +128,9 @@ export class FrameSplitter {
     this.partial = undefined
     const end = partial.length - 1
     if (partial[end] !== frameEnd) throw new BrokenFrame("invalid frame end")
-    if (this.sink.frame(partial[0] as number, partial.readUInt16BE(1), partial, frameHeadBytes, end) < 0) this.held = true
+    const position = this.sink.frame(partial[0] as number, partial.readUInt16BE(1), partial, frameHeadBytes, end)
+    if (position < 0) this.held = true
+    else if (position === 0) this.waiting.push(partial)
     return next
   }
 
