@@ -34,3 +34,13 @@ it("chooses the group with the fewest queues that no connection owns", () => {
   expect(pick()).toBe(2)
   expect(walk).not.toHaveBeenCalled()
 })
+
+it("counts the declarations that are under way, until they end", () => {
+  const placer = new QueuePlacer("default", new Topology(() => 0), {} as never)
+  const groups = [1, 2, 3].map((groupId) => ({ groupId, owner: groupId }))
+  const call = (method: string, ...given: Array<unknown>): unknown => Reflect.get(placer, method).apply(placer, given)
+  const choose = (name: string) => call("addPending", name, call("pick", groups, "balanced", groups[0], 1))
+  expect([..."abcdef"].map(choose)).toEqual([1, 2, 3, 1, 2, 3])
+  for (const name of "cff") placer.release(name)
+  expect([..."ghi"].map(choose)).toEqual([3, 3, 1])
+})

@@ -105,13 +105,37 @@ describe.runIf(process.platform === "linux")("AMQP connections of a node with tw
         const channel = await model.createChannel()
         const socket: Socket = Reflect.get(model.connection, "stream")
         const { bytesWritten } = socket
+        // A new connection moves only if its first messages arrive together.
+        socket.cork()
         for (let count = 0; count < 50; count++) channel.sendToQueue(queue, Buffer.alloc(3000))
+        while (socket.writableLength < 2 * 3000) await new Promise(setImmediate)
+        socket.uncork()
         if (ending === "connection.close") return channel.close().then(() => model.close())
         while (socket.bytesWritten < bytesWritten + 50 * 3000) await new Promise(setImmediate)
         socket.end()
       })
     )
     await expect.poll(counts, { timeout: 20_000 }).toEqual([150, 150, 150, 150])
+  })
+
+  it.each([1, 2])("move at their first publish only if another follows it (%i sent)", async (count) => {
+    const nodeOf = async (name: string) => (await listed()).find(({ clientId }) => clientId === name)?.node
+    const hasMoved: Array<boolean> = []
+    for (const [index, queue] of [...clientQueues, ...clientQueues].entries()) {
+      const [name, sinceMs] = [`${queue}-${index}`, Date.now()]
+      const model = await open(name)
+      const channel = await model.createConfirmChannel()
+      const before = await nodeOf(name)
+      const socket: Socket = Reflect.get(model.connection, "stream")
+      socket.cork()
+      for (let sent = 0; sent < count; sent++) channel.sendToQueue(queue, Buffer.alloc(1000))
+      while (socket.writableLength < count * 1000) await new Promise(setImmediate)
+      socket.uncork()
+      await channel.waitForConfirms()
+      // On a slow machine, a connection may be old enough to move anyway.
+      if (count > 1 || Date.now() - sinceMs < 1000) hasMoved.push((await nodeOf(name)) !== before)
+    }
+    expect(hasMoved.includes(true)).toBe(count > 1)
   })
 
   it("stay where they are with an exclusive queue", async () => {

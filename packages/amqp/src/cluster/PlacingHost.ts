@@ -74,6 +74,7 @@ export class PlacingHost extends VirtualHost {
     const waiting: Array<() => void> = []
     const finish: Done<HostedQueue> = (error, hosted) => {
       this.waitingByName.delete(name)
+      this.placer.release(name)
       done(error, hosted)
       for (const next of waiting) next()
     }

@@ -37,15 +37,10 @@ export interface Choice {
   readonly isRequired: boolean
 }
 
-/**
- * The topology lacks the queues whose declarations are still under way, as many are during an import. In a virtual host with this many queues,
- * the placer therefore counts its own choices, and reads the topology's counts again only after this many of them.
- */
-const recountEvery = 1000
-
 export class QueuePlacer {
-  private readonly countsByGroup = new Map<number | undefined, number>()
-  private placedSinceCount = recountEvery
+  /** The chosen groups of the declarations that are under way, which the topology does not count yet. */
+  private readonly pendingGroupsByName = new Map<string, number>()
+  private readonly pendingCountsByGroup = new Map<number, number>()
 
   constructor(
     private readonly tenant: string,
@@ -68,7 +63,8 @@ export class QueuePlacer {
       const topic = typeOf(definition) === "stream" ? topicOf(image, this.tenant, streamTopicOf(name)) : undefined
       if (topic !== undefined) return Effect.succeed(chosen(ownerOf(image, topic, 0), true))
       const wish = given.get("x-queue-leader-locator")?.value ?? (isKept || locator() === "home" ? locator() : "client-local")
-      const pick = (groups: ReadonlyArray<ShardGroup>) => this.pick(groups, wish, groupOf(metadata.image(), near ?? home), home)
+      const pick = (groups: ReadonlyArray<ShardGroup>) =>
+        this.addPending(name, this.pick(groups, wish, groupOf(metadata.image(), near ?? home), home))
       const copies = copiesOf(image, definition)
       if (copies !== undefined) return Effect.map(this.groupsWith(copies, name), (groups) => chosen(pick(groups), true))
       if (wish === "home" || (wish === "client-local" && near === undefined)) return Effect.succeed(chosen(home))
@@ -77,7 +73,24 @@ export class QueuePlacer {
     })
   }
 
-  /** Of those with the fewest queues, the nearest. */
+  /** Must follow each `choose`, once the declaration has succeeded or failed. A name has one declaration at a time. */
+  release(name: string): void {
+    const group = this.pendingGroupsByName.get(name)
+    if (group === undefined) return
+    this.pendingGroupsByName.delete(name)
+    const count = (this.pendingCountsByGroup.get(group) ?? 0) - 1
+    if (count > 0) this.pendingCountsByGroup.set(group, count)
+    else this.pendingCountsByGroup.delete(group)
+  }
+
+  private addPending(name: string, group: number | undefined): number | undefined {
+    if (group === undefined) return undefined
+    this.pendingGroupsByName.set(name, group)
+    this.pendingCountsByGroup.set(group, (this.pendingCountsByGroup.get(group) ?? 0) + 1)
+    return group
+  }
+
+  /** Returns the nearest of the groups with the fewest queues. */
   private pick(groups: ReadonlyArray<ShardGroup>, wish: unknown, near: ShardGroup | undefined, home: number | undefined) {
     const counts = this.counts(home)
     const distanceOf = ({ groupId, owner }: ShardGroup) => (groupId === near?.groupId ? 0 : owner === near?.owner ? 1 : 2)
@@ -85,16 +98,12 @@ export class QueuePlacer {
     const isBalanced = wish !== "client-local" && groups.some(({ owner }) => owner !== near?.owner)
     const countOf = ({ groupId }: ShardGroup) => (isBalanced ? (counts.get(groupId) ?? 0) : 0)
     const [best] = [...groups].sort((left, right) => countOf(left) - countOf(right) || distanceOf(left) - distanceOf(right))
-    counts.set(best?.groupId, (counts.get(best?.groupId) ?? 0) + 1)
     return best?.groupId
   }
 
   private counts(home: number | undefined): Map<number | undefined, number> {
-    const { countsByGroup, topology } = this
-    if (topology.queuesByName.size >= recountEvery && this.placedSinceCount++ < recountEvery) return countsByGroup
-    this.placedSinceCount = 0
-    countsByGroup.clear()
-    for (const [group = home, count] of topology.sharedQueueCountsByGroup)
+    const countsByGroup = new Map<number | undefined, number>(this.pendingCountsByGroup)
+    for (const [group = home, count] of this.topology.sharedQueueCountsByGroup)
       countsByGroup.set(group, (countsByGroup.get(group) ?? 0) + count)
     return countsByGroup
   }

@@ -307,8 +307,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
           clientId,
           transport
         }
-        const adopted = parts.authenticator.adopt?.(principal, proof) ?? principal
-        run(Effect.map(open(request, adopted, name, onExpired), opened))
+        run(Effect.map(open(request, login.adopt(principal, proof), name, onExpired), opened))
       }
     }),
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void => {

@@ -109,6 +109,10 @@ export class MemoryConnection implements Connection {
   }
   answering(): void {}
   handleWaitingInput(): void {}
+
+  fetchInput(done: () => void): void {
+    done()
+  }
   tapOutput(): number {
     return 0
   }

@@ -114,6 +114,8 @@ export interface Connection {
   resume(reason: number): void
   /** Gives the handler the input that has been read but waits for its turn. The connection's own handler must not call it. */
   handleWaitingInput(): void
+  /** Calls back once the input that has reached the socket so far has left its socket thread. Without a thread, it calls back at once. */
+  fetchInput(done: () => void): void
 
   /**
    * Shows `listener` the output as it leaves, lent; undefined ends that, and so does `handTo`. Answers how many bytes that were written

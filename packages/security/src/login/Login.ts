@@ -241,8 +241,8 @@ export class Login {
   }
 
   /** Ties a principal, such as one that another node has authenticated, to its user: the login ends with the user or its password. */
-  adopt(principal: Principal): Principal {
-    return this.ports.authenticator.adopt?.(principal) ?? principal
+  adopt(principal: Principal, proof?: string): Principal {
+    return this.ports.authenticator.adopt?.(principal, proof) ?? principal
   }
 
   admit(subject: Subject): Permissions | LoginRefused {

@@ -22,7 +22,8 @@ import type { ServedConnection } from "../../connections/ServedConnection.js"
 import { waitUntil } from "../../waitUntil.js"
 import { AmqpConnection } from "../AmqpConnection.js"
 import type { Channel } from "../Channel.js"
-import { firstQueues, isPublishOrConsume } from "./firstQueues.js"
+import { isPublish } from "../codec/PublishReader.js"
+import { firstQueues, hasFurtherPublish, isPublishOrConsume } from "./firstQueues.js"
 import type { MovedConnection } from "./MovedConnection.js"
 
 export interface ConnectionMovesParts {
@@ -37,6 +38,8 @@ export interface ConnectionMovesParts {
   hasSteppedDown(): boolean
 }
 
+/** A connection that has been open for this time is expected to last. */
+const lastingMsMin = 1000
 /** How long a target waits to learn what the source knows. */
 const catchUpMsMax = 200
 /** How long a stopping process waits for the connections that it has accepted. */
@@ -60,6 +63,9 @@ export class ConnectionMoves {
     connection.putsBack = (channel, bytes, start, end) => {
       if (!isPublishOrConsume(bytes, start, end)) return false
       connection.putsBack = undefined
+      // A move costs more than it saves for a connection that sends one message and closes.
+      const isYoung = connection.receivedAtMs - connection.sinceMs < lastingMsMin
+      if (isYoung && isPublish(bytes, start) && !hasFurtherPublish(bytes, end)) return false
       if (!this.isMovable(connection)) return false
       const to = this.processOf(firstQueues(channel, bytes, start, end))
       return to !== undefined && this.offer(connection, to)

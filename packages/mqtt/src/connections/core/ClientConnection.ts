@@ -55,9 +55,7 @@ export class ClientConnection extends ConnectionMachine {
   }
 
   fetchInput(done: () => void): void {
-    const connection: typeof this.connection & { fetchInput?(done: () => void): void } = this.connection
-    if (connection.fetchInput === undefined) done()
-    else connection.fetchInput(done)
+    this.connection.fetchInput(done)
   }
 
   handleWaitingInput(): void {
