@@ -29,7 +29,8 @@ it.runIf(process.platform === "linux")(
     const given = ["vitest", "run", "--config", "vitest.workspace.ts", "--no-file-parallelism", ...files]
     const { stdout } = await promisify(execFile)("npx", given, {
       cwd: fileURLToPath(new URL("../..", import.meta.url)),
-      env: { ...process.env, EFFECTMQ_TEST_BROKER: "threads", NO_COLOR: "1" }
+      // The extended tier would leave these files out.
+      env: { ...process.env, TEST_EXTENDED: "0", EFFECTMQ_TEST_BROKER: "threads", NO_COLOR: "1" }
     })
     expect(stdout).toContain(`${files.length} passed (${files.length})`)
   }
