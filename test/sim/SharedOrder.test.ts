@@ -61,9 +61,10 @@ const placements = [
 // That second is the difference in waits below which busy workers exchange no jobs. Equal workers reach it too, if a slow commit makes one
 // shard group look idle for a moment, so that the others pass jobs to it.
 // Their backlog arrives within that second, so its jobs count as equally old, however slow the workers are. The second limit leaves them out.
+// For slow workers it is the jobs of that second and of two turns, because a job that is passed on waits for a turn on each side.
 it.each([
   ["equal", [200, 200, 200], 15, 15],
-  ["equal and slow", [700, 700, 700], 15, 6],
+  ["equal and slow", [700, 700, 700], 15, 10],
   ["unequal", [200, 200, 1000], 40, 40],
   ["stuck or working", [200, 200, 600_000], 20, 20]
 ])("few jobs overtake an older one among workers that are %s", async (_, jobMs, countMax, afterBacklogMax) => {
