@@ -61,7 +61,7 @@ export const rangesWithin = (ranges: Ranges, start: number, end: number): Ranges
   return list.ranges
 }
 
-/** The part of a backlog that lies in a log with this end. */
+/** Returns the part of a backlog that is before this end of the log. */
 export const limitedBacklog = ({ knownEnd, ranges }: SourceBacklog, logEnd: number): SourceBacklog => ({
   knownEnd: Math.min(knownEnd, logEnd),
   ranges: rangesWithin(ranges, 0, logEnd)

@@ -4,7 +4,7 @@
  */
 import * as Context from "effect/Context"
 
-/** A system socket that nobody reads. */
+/** A system socket from which no process is reading. */
 export interface IdleHandle {
   close(): void
 }
