@@ -8,6 +8,7 @@ import { PeerTable } from "../src/cluster/core/PeerTable.js"
 import { CallerLink, openChangesMax } from "../src/cluster/owners/CallerLink.js"
 import { announcedPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
 import { watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
+import { countedShapesMax, FrequentShapes } from "../src/cluster/owners/FrequentShapes.js"
 import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
 import { OwnerLayout, slotOf } from "../src/cluster/owners/OwnerLayout.js"
 import { OwnerLink } from "../src/cluster/owners/OwnerLink.js"
@@ -77,7 +78,10 @@ it("shapes, slots and owners are frozen, because all groups must agree on them",
     "v1/a2//3": "+/+//+",
     "/7/": "/+/",
     "reply/abcdefghijklmnop": "reply/+",
-    "reply/abcdefghijklmno": undefined,
+    "reply/abcdefghijklmnop/now": "reply/+/now",
+    "reply/abcdefghijklmno/now": "reply/+/+",
+    "/alice/": "/+/+",
+    alice: "+",
     "$SYS/1": undefined,
     "hosts/10.0.0.1": undefined,
     "devices/1/#": undefined,
@@ -105,6 +109,64 @@ it("a subscription is sent to its owner, and to no other group", async () => {
   await subscribe(2, topic)
   const changes = handled.mock.calls.flatMap(([, message]) => (message.is === "filters" ? message.added : []))
   expect([learned.mock.calls, changes.filter((filter) => filter === topic)]).toEqual([[], [topic]])
+})
+
+it.each(["users/NAME/inbox", "NAME"])("the filter %s gets an owner although it has no id", async (pattern) => {
+  const [other, own, ...rest] = Array.from("abcdefghijkl", (name) => pattern.replace("NAME", name))
+  for (const filter of rest) await subscribe(2, filter)
+  const learned = vi.spyOn(PeerTable.prototype, "set")
+  const subscriber = await subscribe(2, own)
+  await cluster.send(1, own, "arrives")
+  await watch(other)
+  expect([learned.mock.calls, subscriber.received, receiverCount(own)]).toEqual([[], ["arrives"], 1])
+})
+
+it("filters that come and go one at a time get owners, and their cover ends when they stop", async () => {
+  const comeAndGo = async () => {
+    const topic = topicOwnedBy(4)
+    const subscriber = await subscribe(2, topic)
+    await cluster.send(1, topic, "reply")
+    cluster.space(2).unsubscribe(subscriber, topic, undefined)
+    expect(subscriber.received).toEqual(["reply"])
+  }
+  const learned = vi.spyOn(PeerTable.prototype, "set")
+  const isNoneAnnounced = async () => {
+    for (let at = 0; at <= announcedPerShapeMax; at++) await comeAndGo()
+    learned.mockClear()
+    await comeAndGo()
+    await comeAndGo()
+    return learned.mock.calls.length === 0
+  }
+  // A slow machine may need several attempts to have enough filters within one period.
+  await expect.poll(isNoneAnnounced, { timeout: 15_000 }).toBe(true)
+  await eventually(() => expect((cluster.space(2).peers as TenantPeers).own.isEmpty).toBe(true))
+  expect(receiverCount(topicOwnedBy(4))).toBe(0)
+})
+
+it("a shape is held while it is frequent, and only a limited number of shapes is counted", () => {
+  const timers: Array<() => void> = []
+  const hold = vi.fn()
+  const after = (_: number, task: () => void) => {
+    timers.push(task)
+    return () => {}
+  }
+  const shapes = new FrequentShapes({ after }, 1, hold)
+  const noteTwice = (shape: string) => [shapes.note(shape), shapes.note(shape)]
+  expect(noteTwice("a/+")).toEqual([false, true])
+  for (let at = 1; at < countedShapesMax; at++) shapes.note(`${at}`)
+  expect(noteTwice("b/+")).toEqual([false, false])
+  timers.shift()?.()
+  expect([shapes.note("a/+"), hold.mock.calls]).toEqual([true, [["a/+", 1]]])
+  timers.shift()?.()
+  expect([hold.mock.lastCall, timers]).toEqual([["a/+", -1], []])
+})
+
+it("a removal that nobody waits for reaches the watchers later", async () => {
+  await withFleets()
+  const topic = topicOwnedBy(4)
+  await watch(topic)
+  cluster.space(2).unsubscribe(await subscribe(2, topic), topic, undefined)
+  await eventually(() => expect(receiverCount(topic)).toBe(0))
 })
 
 it.each([0, 1, 2] as const)("messages of QoS %i keep their order while the owner narrows their route", async (qos) => {

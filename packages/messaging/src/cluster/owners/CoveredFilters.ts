@@ -4,8 +4,10 @@
  * Invariant: every subscription counts in `OwnRoutes`, either under its own filter or under its shape, which is then its *cover*.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { RouteWatcher } from "../../routing/core/RouteTable.js"
 import type { OwnRoutes, ToldGroup } from "../core/OwnRoutes.js"
+import { FrequentShapes } from "./FrequentShapes.js"
 import { slotOf } from "./OwnerLayout.js"
 import { shapeOf } from "./shapeOf.js"
 
@@ -26,8 +28,9 @@ export interface CoveredFilter {
 export interface CoverHost {
   /** Whether the cluster has owners. */
   readonly hasOwners: boolean
-  /** The filters have changes to `take`. */
-  mark(filters: CoveredFilters): void
+  readonly time: Pick<Time, "after">
+  /** The filters have changes to `take`. A removal is not urgent, because a surplus message is only dropped. */
+  mark(filters: CoveredFilters, isUrgent: boolean): void
 }
 
 const hasSubscribers = ({ live, stored }: CoveredFilter): boolean => live + stored > 0
@@ -37,12 +40,15 @@ export class CoveredFilters implements RouteWatcher {
   private readonly filtersBySlot = new Map<number, Map<string, CoveredFilter>>()
   private readonly countsByShape = new LargeMap<string, number>()
   private readonly changed = new Set<CoveredFilter>()
+  private readonly frequent: FrequentShapes
 
   constructor(
     readonly tenant: string,
     private readonly own: OwnRoutes,
     private readonly host: CoverHost
-  ) {}
+  ) {
+    this.frequent = new FrequentShapes(host.time, announcedPerShapeMax, (shape, by) => own.covered(shape, false, by))
+  }
 
   get isEmpty(): boolean {
     return this.filtersBySlot.size === 0
@@ -57,8 +63,9 @@ export class CoveredFilters implements RouteWatcher {
     else this.countsByShape.set(shape, count)
     const slot = slotOf(filter)
     let covered = this.filtersBySlot.get(slot)?.get(filter)
-    if (covered === undefined && count > announcedPerShapeMax && this.host.hasOwners && !own.has(filter))
-      covered = this.add(filter, slot)
+    if (covered === undefined && by === 1 && this.host.hasOwners && !own.has(filter)) {
+      if (this.frequent.note(shape) || count > announcedPerShapeMax) covered = this.add(filter, slot)
+    }
     if (covered === undefined || covered.isAnnounced) own.subscribed(filter, isStored, by)
     if (covered === undefined) return
     if (isStored) covered.stored += by
@@ -66,7 +73,7 @@ export class CoveredFilters implements RouteWatcher {
     own.covered(shape, isStored, by)
     if (covered.isRegistered === hasSubscribers(covered)) return
     this.changed.add(covered)
-    this.host.mark(this)
+    this.host.mark(this, by === 1)
   }
 
   bound(filter: string, by: 1 | -1): void {

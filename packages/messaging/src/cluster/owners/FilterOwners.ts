@@ -115,7 +115,7 @@ export class FilterOwners {
   }
 
   tick(): void {
-    this.registrations.advance()
+    this.registrations.tick()
     const nowMs = this.parts.time.uptimeMs()
     if (nowMs < this.expireAtMs) return
     this.expireAtMs = nowMs + watchPeriodMs

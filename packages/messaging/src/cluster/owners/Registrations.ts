@@ -43,6 +43,7 @@ const confirmMsMax = 1000
 export class Registrations implements CoverHost {
   /** Until the sessions are restored, nothing is sent, and the other groups omit this one from no route. */
   isRestored = false
+  readonly time: CoverHost["time"]
   private layout: OwnerLayout | undefined
   private lastNumber = 0
   private readonly changed = new Set<CoveredFilters>()
@@ -53,6 +54,7 @@ export class Registrations implements CoverHost {
 
   constructor(private readonly parts: RegistrationsParts) {
     const { processCount, time, wake } = parts
+    this.time = time
     this.batches = new RouteBatches({ time, wake, processCount, send: () => this.send() })
   }
 
@@ -72,9 +74,15 @@ export class Registrations implements CoverHost {
     if (layout !== undefined) for (const round of this.openRounds.values()) round.ownerIds = layout.ownerIds
   }
 
-  mark(filters: CoveredFilters): void {
+  /** Changes that are not urgent go with the next round, or at the next tick. */
+  mark(filters: CoveredFilters, isUrgent: boolean): void {
     this.changed.add(filters)
-    this.parts.wake()
+    if (isUrgent) this.parts.wake()
+  }
+
+  tick(): void {
+    this.advance()
+    if (this.changed.size > 0) this.parts.wake()
   }
 
   /** Sends the changes, unless `RouteBatches` lets more of them gather. */
@@ -110,6 +118,7 @@ export class Registrations implements CoverHost {
 
   whenConfirmed(goOn: () => void): void {
     if (this.isSettled) return goOn()
+    if (this.changed.size > 0) this.parts.wake()
     if (this.waiters.size > 0) this.batches.overlapped()
     this.waiters.push({ number: this.lastNumber + Math.min(1, this.changed.size), goOn })
   }
@@ -120,7 +129,7 @@ export class Registrations implements CoverHost {
   }
 
   /** Ends the rounds that are confirmed or overdue, and answers their waiters. */
-  advance(): void {
+  private advance(): void {
     const { openRounds, waiters } = this
     for (let round = openRounds.peek(); round !== undefined; round = openRounds.peek()) {
       const { dueMs, number, ownerIds } = round

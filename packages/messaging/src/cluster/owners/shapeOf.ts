@@ -1,5 +1,6 @@
 /**
  * The shape of a topic or exact filter has `+` for each level that looks like an id: `devices/17/commands` has `devices/+/commands`.
+ * Without such a level, any level after the first may be a name: `users/alice/inbox` has `users/+/+`, and `alice` has `+`.
  *
  * Subscribers, owners and watchers must agree on shapes, so these rules are a part of the stream `filters/1`.
  */
@@ -23,7 +24,9 @@ const isId = (topic: string, start: number, end: number): boolean => {
   return end - start >= idLengthMin
 }
 
-/** Returns undefined for a topic without an id, and for a filter that all groups must know. */
+const withoutNames = (topic: string): string => (topic.includes("/") ? topic.replaceAll(/\/[^/]*/g, "/+") : "+")
+
+/** Returns undefined for a filter that all groups must know. */
 export const shapeOf = (topic: string): string | undefined => {
   if (topic.length > topicLengthMax || withoutShape.test(topic)) return undefined
   let shape = ""
@@ -34,10 +37,10 @@ export const shapeOf = (topic: string): string | undefined => {
     shape += `${topic.slice(copiedUpTo, start)}+`
     copiedUpTo = end
   }
-  return copiedUpTo === 0 ? undefined : shape + topic.slice(copiedUpTo)
+  return copiedUpTo === 0 ? withoutNames(topic) : shape + topic.slice(copiedUpTo)
 }
 
-/** The same for all topics of one shape. It allocates nothing. */
+/** The same for all topics that differ only in their ids. It allocates nothing. */
 export const shapeHashOf = (topic: string): number => {
   let hash = 0x811c9dc5
   for (let start = 0, end = 0; start <= topic.length; start = end + 1) {
