@@ -140,6 +140,7 @@ it("filters that come and go one at a time get owners, and their cover ends when
   // A slow machine may need several attempts to have enough filters within one period.
   await expect.poll(isNoneAnnounced, { timeout: 15_000 }).toBe(true)
   await eventually(() => expect((cluster.space(2).peers as TenantPeers).own.isEmpty).toBe(true))
+  await cluster.routed(2)
   expect(receiverCount(topicOwnedBy(4))).toBe(0)
 })
 
@@ -159,6 +160,15 @@ it("a shape is held while it is frequent, and only a limited number of shapes is
   expect([shapes.note("a/+"), hold.mock.calls]).toEqual([true, [["a/+", 1]]])
   timers.shift()?.()
   expect([hold.mock.lastCall, timers]).toEqual([["a/+", -1], []])
+})
+
+it("a group that stops leaves no timer for its frequent shapes", async () => {
+  const frequent = (cluster.space(2).peers as TenantPeers).covered["frequent"]
+  const stopTimer = vi.fn()
+  Object.assign(frequent, { time: { after: () => stopTimer } })
+  await subscribe(2, topicOwnedBy(4))
+  await cluster.stop(2)
+  expect(stopTimer).toHaveBeenCalled()
 })
 
 it("a removal that nobody waits for reaches the watchers later", async () => {
@@ -182,6 +192,21 @@ it.each([0, 1, 2] as const)("messages of QoS %i keep their order while the owner
   })
   await eventually(() => expect(subscriber.received).toEqual(texts))
   expect([logged(3), cluster.space(3).counters.unmatched]).toEqual([0, 0])
+})
+
+it("an answer does not change the way of messages to a group that has another match", async () => {
+  await withFleets(true)
+  const topic = topicOwnedBy(4)
+  const subscriber = await subscribe(2, "devices/#")
+  const texts: Array<string> = []
+  const publish = () => cluster.publish(1, topic, String(texts.push(String(texts.length + 1))), { qos: 2 })
+  await eventually(() => {
+    const count = receiverCount(topic)
+    publish()
+    expect(count).toBe(1)
+  })
+  await eventually(() => expect(subscriber.received).toEqual(texts))
+  expect(logged(1)).toBe(texts.length)
 })
 
 it.each([1, 2, 4])("a watcher follows a filter that group %i owns before its change is confirmed", async (ownerId) => {

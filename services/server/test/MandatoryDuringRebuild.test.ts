@@ -55,3 +55,21 @@ it.live("AMQP publishers learn of unroutable messages, in order, once the MQTT s
     })
   }).pipe(Effect.provide(wholeServer()))
 )
+
+it.live("the admin API says that a message was not routed, once the MQTT subscribers are known", () =>
+  Effect.gen(function* () {
+    const space = yield* (yield* Messaging).space("default")
+    const release = addStandIn(space)
+    const route = space.routes.routeWithCrowd.bind(space.routes)
+    let checkCount = 0
+    vi.spyOn(space.routes, "routeWithCrowd").mockImplementation((topic) => {
+      if (topic === "a/b" && ++checkCount === 3) setImmediate(release)
+      return route(topic)
+    })
+    const { body } = yield* api("/amqp/publish", {
+      method: "POST",
+      body: { exchange: "amq.topic", routingKey: "a.b", payload: "x", isText: true, properties: { deliveryMode: 2 } }
+    })
+    expect(body).toEqual({ routed: false })
+  }).pipe(Effect.provide(wholeServer()))
+)

@@ -25,7 +25,8 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import { expirationOf } from "../amqp091/Publishing.js"
 import { binderOf } from "../topology/Binders.js"
 import { as091 } from "../messages/Formats.js"
-import { denialOf, passOwn } from "../publishing/ownPublish.js"
+import { awaitSubscribers } from "../publishing/hostPublish.js"
+import { denialOf, type OwnPublish, passOwn } from "../publishing/ownPublish.js"
 import { divert, routeTraced } from "../routing/passMessage.js"
 import { noteUnroutable } from "../publishing/unroutable.js"
 import { nameRights } from "../access/NameRights.js"
@@ -103,6 +104,18 @@ const withinQuotas = Effect.fnUntraced(function* (tenant: string, { bodySize, pe
   account.received(1, bodySize)
 })
 
+/** The answer says whether the message was routed, so it waits as a mandatory publish does. */
+const untilSubscribersKnown = (own: OwnPublish): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const wait = awaitSubscribers(own, own.exchange, own.message)
+    return wait === undefined
+      ? Effect.void
+      : Effect.flatMap(
+          Effect.promise(() => wait),
+          () => untilSubscribersKnown(own)
+        )
+  })
+
 const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const given = yield* request.body({ bytesMax: publishBytesMax, hasBigInts: true })
   const { context, host, rights, tenantId, user } = yield* access
@@ -119,6 +132,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   if (user !== undefined && userId !== user && !(principal && mayImpersonate((yield* Metadata).image(), principal))) {
     return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)
   }
+  yield* untilSubscribersKnown(own)
   yield* withinQuotas(tenantId, original)
   const passed = passOwn(own)
   const store = passed?.refusal?.divert

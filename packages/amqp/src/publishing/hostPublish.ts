@@ -125,7 +125,7 @@ const subscribersCheckMs = 100
  * Returns a promise after which it asks again, or undefined if it need not wait.
  */
 export const awaitSubscribers = (
-  { host }: HostClient,
+  { host }: Pick<HostClient, "host">,
   exchange: Exchange,
   message: AmqpMessage
 ): Promise<undefined> | undefined => {

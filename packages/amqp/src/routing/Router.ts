@@ -47,7 +47,7 @@ export interface RouterPorts {
   readonly anybody?: TopicRights | undefined
   /** Absent: messages that the broker passes on are not checked. */
   readonly forwarding?: ForwardingPorts | undefined
-  readonly topicsLoad?: { isFull?(): boolean } | undefined
+  readonly topicsLoad?: { isFull?(): boolean; lacksSubscribers?(routingKey: string): boolean } | undefined
 }
 
 /** For the kept routes of a virtual host. */
@@ -287,6 +287,11 @@ export class Router {
     }
     const found = this.deadLetterRoute(exchange, message, routingKeys.slice(1))
     const route = { ...found, queues: found.queues.filter(({ name }) => mayEnter(name)) }
+    // The letter would count as taken although it may have no subscriber. Its queue sends it again.
+    const needsSubscriber =
+      letter.isAtMostOnce === false && publisher !== undefined && route.isShared && route.queues.length === 0
+    if (needsSubscriber && this.ports.topicsLoad?.lacksSubscribers?.(message.routingKey) === true)
+      return publisher.settled(tag, false)
     const taken =
       progress === undefined || publisher === undefined
         ? this.deliver(message, route, publisher, tag)

@@ -166,6 +166,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
 
   stop(): void {
     this.table.listeners.delete(this)
+    this.covered.stop()
     this.store.wills.stop()
     this.releaseRemovals?.()
   }
@@ -363,13 +364,17 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return this.table.coversOf(shape).filter(({ source }) => this.forwarders.has(source.groupId))
   }
 
-  /** Visits the covers whose groups may have the topic as a filter. Returns true if its owner could narrow them down, but has not answered. */
-  private matchCovers(topic: string, visit: (cover: Interest) => void): boolean {
+  /**
+   * Visits the covers whose groups may have the topic as a filter. Returns true if its owner could narrow them down, but has not answered.
+   * The cover of a group in `matches` is always visited. The answer would otherwise end the way through the log, and later messages would overtake.
+   */
+  private matchCovers(topic: string, matches: ReadonlyArray<PeerMatch>, visit: (cover: Interest) => void): boolean {
     const shape = shapeOf(topic)
     const covers = shape === undefined ? [] : this.coversOf(shape)
     if (shape === undefined || covers.length === 0) return false
     const omits = this.peers.owners.linkFor(topic)?.omits(this.space.tenant, shape, topic)
-    for (const cover of covers) if (omits?.(cover.source) !== true) visit(cover)
+    const isMatched = ({ source }: Interest) => matches.some(({ forwarder }) => forwarder.group.groupId === source.groupId)
+    for (const cover of covers) if (omits?.(cover.source) !== true || isMatched(cover)) visit(cover)
     return omits === undefined
   }
 
@@ -396,7 +401,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       one.matchKey(topic, addInterest)
       one.matchShared(topic, (subscription) => shared.push(subscription))
     }
-    const isUnanswered = hasCover && this.matchCovers(topic, addInterest)
+    const isUnanswered = hasCover && this.matchCovers(topic, matches, addInterest)
     const isGuess = offline.unknown.size > 0 && !isNodeFigure(topic)
     if (isGuess) for (const groupId of offline.unknown) add(groupId, storedKind)
     const choices = shared.length === 0 ? [] : this.choicesOf(shared)

@@ -112,6 +112,10 @@ export class CoveredFilters implements RouteWatcher {
     }
   }
 
+  stop(): void {
+    this.frequent.stop()
+  }
+
   private add(filter: string, slot: number): CoveredFilter {
     const covered = { filter, slot, live: 0, stored: 0, isRegistered: false, isAnnounced: false }
     this.filtersBySlot.set(slot, (this.filtersBySlot.get(slot) ?? new Map<string, CoveredFilter>()).set(filter, covered))

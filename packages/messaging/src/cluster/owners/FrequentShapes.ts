@@ -12,6 +12,7 @@ export const countedShapesMax = 1024
 
 export class FrequentShapes {
   private readonly usesByShape = new Map<string, { count: number; isHeld: boolean }>()
+  private stopTimer: (() => void) | undefined
 
   constructor(
     private readonly time: Pick<Time, "after">,
@@ -22,13 +23,18 @@ export class FrequentShapes {
   /** Counts a new filter of the shape, and returns whether the shape is frequent. */
   note(shape: string): boolean {
     const { usesByShape } = this
-    if (usesByShape.size === 0) this.time.after(frequencyPeriodMs, this.endPeriod)
+    if (usesByShape.size === 0) this.stopTimer = this.time.after(frequencyPeriodMs, this.endPeriod)
     if (usesByShape.size >= countedShapesMax && !usesByShape.has(shape)) return false
     const uses = usesByShape.getOrInsert(shape, { count: 0, isHeld: false })
     if (++uses.count <= this.perPeriodMax || uses.isHeld) return uses.isHeld
     uses.isHeld = true
     this.hold(shape, 1)
     return true
+  }
+
+  /** The held covers stay, because a group that has stopped must announce no more changes. */
+  stop(): void {
+    this.stopTimer?.()
   }
 
   private readonly endPeriod = (): void => {
@@ -39,6 +45,6 @@ export class FrequentShapes {
       }
       uses.count = 0
     }
-    if (this.usesByShape.size > 0) this.time.after(frequencyPeriodMs, this.endPeriod)
+    if (this.usesByShape.size > 0) this.stopTimer = this.time.after(frequencyPeriodMs, this.endPeriod)
   }
 }
