@@ -26,3 +26,30 @@ it("does not believe the caches' estimate twice in a row", () => {
 it("keeps emptying the caches until the shortage has ended", () => {
   expect(fullAfter(1, [85, 75, 60])).toEqual({ reliefs: 2, states: [true, true, false] })
 })
+
+it.each([
+  { heap: "grows towards its limit", collections: [75, 79], usedBytes: 86, isOverrun: true },
+  { heap: "has paused its growth", collections: [75, 79, 79], usedBytes: 86, isOverrun: true },
+  { heap: "grows again after it was freed", collections: [95, 40, 72], usedBytes: 86, isOverrun: true },
+  { heap: "grows and still has room", collections: [75, 79], usedBytes: 84, isOverrun: false },
+  { heap: "has a steady size", collections: [79, 77, 78, 77], usedBytes: 90, isOverrun: false },
+  { heap: "was far from its limit", collections: [50, 69], usedBytes: 90, isOverrun: false }
+])("between collections, a heap that $heap is overrun: $isOverrun", ({ collections, isOverrun, usedBytes }) => {
+  const check = HeapWatch.makeOverrunCheck(
+    () => ({ liveBytes: usedBytes, limitBytes: 100 }),
+    () => 0
+  )
+  for (const liveBytes of collections) check.collected({ liveBytes, limitBytes: 100 })
+  expect([check.overrun(), check.overrun()].map((use) => use !== undefined)).toEqual([isOverrun, isOverrun])
+  check.collected({ liveBytes: 60, limitBytes: 100 })
+  expect(check.overrun()).toBeUndefined()
+})
+
+it("measures a growing heap only every few milliseconds, however often it is asked", () => {
+  let [nowMs, measuredCount] = [0, 0]
+  const measure = () => ({ liveBytes: 79 + ++measuredCount, limitBytes: 100 })
+  const check = HeapWatch.makeOverrunCheck(measure, () => nowMs)
+  check.collected({ liveBytes: 79, limitBytes: 100 })
+  for (; nowMs < 10; nowMs++) check.overrun()
+  expect(measuredCount).toBe(2)
+})

@@ -2,7 +2,7 @@
  * Tells when the JavaScript heap is nearly full. Node limits the heap whatever memory the machine has, and ends the process at that limit.
  *
  * Only the data that a full garbage collection leaves is counted, because the heap also fills up with garbage in normal operation.
- * The caches are emptied before the heap counts as nearly full.
+ * The caches are emptied before the heap counts as nearly full. The exception to both is a heap that outgrows its collections: see `makeOverrunCheck`.
  */
 import { constants, PerformanceObserver } from "node:perf_hooks"
 import process from "node:process"
@@ -33,6 +33,12 @@ export interface HeapWatchService {
 /** From this share on, V8 ends a process whose collections take most of its time. */
 const fullShare = 0.8
 const clearShare = 0.7
+/** The share, with garbage, at which a growing heap does not wait for its next collection. */
+const overrunShare = 0.85
+/** A heap counts as growing for this many collections after one that has left more than all before it. */
+const growingCollectionsMax = 3
+/** A measurement visits every page of the heap. */
+const measureEveryMs = 5
 
 /**
  * Returns a function that says whether memory is short, given the bytes in use and their limit. At the limit it calls `relieve`. If that frees
@@ -64,6 +70,36 @@ export const make = (relieve: () => number = () => 0) => {
       const wasFull = full !== undefined
       full = isShort(use.liveBytes, (wasFull ? clearShare : fullShare) * use.limitBytes) ? use : undefined
       if (full !== undefined && !wasFull) for (const listener of listeners) listener(use)
+    }
+  }
+}
+
+/**
+ * A full collection ends only when V8's helper threads have marked the heap. On a busy machine, that can take so long that a heap which the last
+ * collection left just below `fullShare` reaches its limit first. So a heap that is growing towards that share is also measured between collections.
+ * A heap of a steady size is not, because its garbage would count.
+ */
+export const makeOverrunCheck = (measure: () => HeapUse, nowMs: () => number) => {
+  /** The most that a collection has left since the heap was last below `clearShare`. */
+  let highestBytes = 0
+  let growingCollectionsLeft = 0
+  let measuredAtMs = Number.NEGATIVE_INFINITY
+  let overrun: HeapUse | undefined
+  return {
+    collected: ({ limitBytes, liveBytes }: HeapUse): void => {
+      const isClose = liveBytes >= clearShare * limitBytes
+      if (!isClose) growingCollectionsLeft = 0
+      else growingCollectionsLeft = liveBytes > highestBytes ? growingCollectionsMax : Math.max(0, growingCollectionsLeft - 1)
+      highestBytes = isClose ? Math.max(highestBytes, liveBytes) : 0
+      overrun = undefined
+    },
+    /** An overrun lasts until the next collection. */
+    overrun: (): HeapUse | undefined => {
+      if (growingCollectionsLeft === 0 || overrun !== undefined || nowMs() - measuredAtMs < measureEveryMs) return overrun
+      measuredAtMs = nowMs()
+      const use = measure()
+      if (use.liveBytes >= overrunShare * use.limitBytes) overrun = use
+      return overrun
     }
   }
 }
@@ -110,19 +146,34 @@ const watchProcess = (): HeapWatchService => {
     requestedAtMs = performance.now()
     void measureMemory({ execution: "eager" }).catch(() => undefined)
   }
-  const relieve = (): number => {
+  const collectSoon = (): void => {
     if (!isScheduled) setTimeout(collect, Math.max(0, requestedAtMs + pauseMsOf(measure()) - performance.now())).unref()
     isScheduled = true
-    return emptyCaches()
   }
-  const watch = make(relieve)
+  const watch = make(() => {
+    collectSoon()
+    return emptyCaches()
+  })
+  // The young generation counts here, because a full collection can promote all of it.
+  const measureAll = () => ({ ...measure(), liveBytes: getHeapStatistics().used_heap_size })
+  const check = makeOverrunCheck(measureAll, () => performance.now())
   new PerformanceObserver((list) => {
     const kinds = list.getEntries().map(collectionKindOf)
     if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
-    watch.collected(measure())
+    const use = measure()
+    check.collected(use)
+    watch.collected(use)
   }).observe({ entryTypes: ["gc"] })
   return {
     ...watch,
+
+    nearlyFull: () => {
+      const full = watch.nearlyFull()
+      if (full !== undefined) return full
+      const overrun = check.overrun()
+      if (overrun !== undefined) collectSoon()
+      return overrun
+    },
 
     expireCaches: () => {
       if (performance.now() - expiredAtMs < cachePeriodMs) return
