@@ -47,6 +47,7 @@ const engineMembers: Record<OptionalKey<ShardEngineService>, unknown> = {
   batchBytesMax: 4096,
   damage: uncalled,
   definitions: {},
+  erasePredecessor: uncalled,
   finishStartChecks: Effect.void,
   hasTier: true,
   hasTierLeftovers: uncalled,

@@ -191,6 +191,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       open: (id, wanted) => Effect.try({ try: () => log.open(id, wanted), catch: failed("opening a shard") }),
       list: Effect.sync(() => [...log.shardsByName.values()].map((shard) => shard.id)),
       remove: (id) => Effect.tryPromise({ try: () => erasure.remove(id), catch: failed("removing a shard") }),
+      erasePredecessor: (tenant) => erasing(() => erasure.erasePredecessor(tenant)),
       clean: cleaned("all"),
       sync: Effect.tryPromise({ try: () => log.settled(), catch: failed("syncing") }),
       fenced: () => log.error,

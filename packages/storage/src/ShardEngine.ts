@@ -108,6 +108,11 @@ export interface ShardEngineService {
   repair?(id: ShardId, copy: SoundCopy): Effect.Effect<void, StorageError>
   /** Whether the operator has asked for a damaged journal or table to be given up, by a request of this name. It returns true once for each request. */
   takeDiscardRequest?(name: string): boolean
+  /**
+   * For an engine that erases a tenant's records when its last shard is removed. The tenant has the name of a deleted one, so its present shards
+   * may be those of that predecessor, whose last one would go unnoticed. It is called at the tenant's creation and at each start.
+   */
+  erasePredecessor?(tenant: string): Effect.Effect<void, StorageError>
   /** Replaces stored batches while they are in use. One pass at a time. */
   rewrite?(rewrite: Rewrite): Effect.Effect<Rewritten, StorageError>
 }

@@ -12,6 +12,7 @@ const members = Object.keys({
   clean: true,
   damage: true,
   definitions: true,
+  erasePredecessor: true,
   fenced: true,
   finishStartChecks: true,
   hasTier: true,

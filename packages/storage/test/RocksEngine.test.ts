@@ -194,6 +194,22 @@ it("asks for the erasure of a removed tenant of which an interrupted move has le
   expect(isErased(directory)).toBe(false)
 })
 
+const ofAcme = (topic: string) => ({ tenant: "acme~2", topic, partition: 0 })
+
+it("erases a deleted tenant whose successor has stored records before its last shard was removed", async () => {
+  const directory = temporary()
+  running = await start(RocksEngine.layerOnDemand({ directory, cleanIntervalMs: 5 }))
+  const { engine } = running
+  const open = (topic: string) => run(engine.open(ofAcme(topic), plainOptions))
+  await append(await open("former"), [{ key: "k", value: "secret of acme" }])
+  await run(engine.erasePredecessor?.("acme") ?? Effect.die("no erasure"))
+  await append(await open("new"), [{ key: "k", value: "kept" }])
+  await run(engine.remove(ofAcme("former")))
+  await erased(directory)
+  expect(filesWith(directory, "secret of acme")).toEqual([])
+  expect(await readAll(await open("new"))).toMatchObject([{ value: "kept" }])
+})
+
 /** An open database that has only its count of synced writes. */
 const openLog = async (reserve?: Pick<Reserve, "freeBytes" | "roomBytes">) => {
   const directory = temporary()
@@ -203,6 +219,21 @@ const openLog = async (reserve?: Pick<Reserve, "freeBytes" | "roomBytes">) => {
   await log.settled()
   return { directory, erasure: new RocksErasure(log, directory), log, store }
 }
+
+it.each([true, false])(
+  "asks for a copy if a predecessor's shard is gone already (%s), and not for own shards",
+  async (hasRemoved) => {
+    const { directory, erasure, log } = await openLog()
+    for (const topic of ["first", "second"]) log.open(ofAcme(topic), plainOptions)
+    if (hasRemoved) await erasure.remove(ofAcme("first"))
+    expect(isErased(directory)).toBe(true)
+    await erasure.erasePredecessor("acme")
+    expect(isErased(directory)).toBe(!hasRemoved)
+    const request = vi.spyOn(erasure, "request")
+    await erasure.remove(log.open(ofAcme("own"), plainOptions).id)
+    expect(request).not.toHaveBeenCalled()
+  }
+)
 
 it("exchanges the database for its copy while there are more readers than threads", async () => {
   const { erasure, store } = await openLog()

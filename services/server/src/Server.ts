@@ -5,6 +5,7 @@
  */
 import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/deletion/NameReuse"
+import * as ReplacedTenants from "@effectmq/cluster/deletion/ReplacedTenants"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./cluster/Groups.js"
 import * as PartsCheck from "./cluster/PartsCheck.js"
@@ -223,6 +224,7 @@ const roles = (
     watchDiskReserve,
     StorageFault.layer,
     TenantRemoval.layer,
+    ReplacedTenants.layer,
     AuditParts.topic(settings),
     Security.reported
   )

@@ -75,6 +75,7 @@ export const onDemand = ({
         open: (id, options) => Effect.flatMap(open, (engine) => unpaused.whenOpen(engine.open(id, options))),
         list: Effect.suspend(() => opened?.list ?? unavailable ?? Effect.succeed([])),
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),
+        erasePredecessor: (tenant) => Effect.suspend(() => opened?.erasePredecessor?.(tenant) ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
         rewrite: (rewrite) => Effect.suspend(() => opened?.rewrite?.(rewrite) ?? unavailable ?? Effect.succeed({})),
         sync: Effect.suspend(() => opened?.sync ?? Effect.void),

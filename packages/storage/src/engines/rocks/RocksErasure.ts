@@ -1,11 +1,12 @@
 /**
  * Decides when the database is rebuilt, which erases deleted and replaced records from its files. A rebuild copies all rows, so only the
- * removal of a tenant's last shard and the rotation of a key ask for one. A file keeps the request across a restart.
+ * deletion of a tenant and the rotation of a key ask for one. A file keeps the request across a restart.
  */
 import { existsSync, rmSync } from "node:fs"
 import { writeFile } from "node:fs/promises"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString, tenantOf } from "@effectmq/schemas/ShardId"
 import * as NodeDisk from "../../disk/NodeDisk.js"
+import { isMarker } from "../../shards/MoveMarker.js"
 import { rebuildMarkOf } from "./RocksFolder.js"
 import type { RocksLog } from "./RocksLog.js"
 
@@ -17,6 +18,10 @@ export class RocksErasure {
   #isWanted: boolean
   #requestCount = 0
   #notBeforeMs = 0
+  /** For a tenant with the name of a deleted one, the shards below this number may be those of its predecessor. */
+  readonly #firstOwnNumbersByTenant = new Map<string, number>()
+  /** The tenants that have lost some, but not all, of their shards since the start. */
+  readonly #tenantsWithRemovals = new Set<string>()
 
   constructor(
     private readonly log: RocksLog,
@@ -25,11 +30,27 @@ export class RocksErasure {
     this.#isWanted = existsSync(rebuildMarkOf(directory))
   }
 
-  /** Removes a shard. If it is its tenant's last one, the request for a rebuild is durable before the removal. */
+  /** Removes a shard. If it is its tenant's last one, or may be a predecessor's, the request for a rebuild is durable before the removal. */
   async remove(id: ShardId): Promise<void> {
-    if (!this.log.isLastOfTenant(id)) return this.log.remove(id)
-    const { resume } = this.log.pause()
-    await Promise.all([this.log.remove(id), this.request().finally(resume)])
+    const { log } = this
+    const [tenant, shard] = [tenantOf(id), log.shardsByName.get(shardIdToString(id))]
+    if (shard === undefined || isMarker(id)) return log.remove(id)
+    if (log.isLastOfTenant(id)) {
+      this.#firstOwnNumbersByTenant.delete(tenant)
+      this.#tenantsWithRemovals.delete(tenant)
+    } else if (shard.number >= (this.#firstOwnNumbersByTenant.get(tenant) ?? 0)) {
+      this.#tenantsWithRemovals.add(tenant)
+      return log.remove(id)
+    }
+    const { resume } = log.pause()
+    await Promise.all([log.remove(id), this.request().finally(resume)])
+  }
+
+  /** See `ShardEngineService.erasePredecessor`. The predecessor's shards may be removed before this call or after it. */
+  async erasePredecessor(tenant: string): Promise<void> {
+    if (!this.log.hasShardsOf(tenant)) return
+    this.#firstOwnNumbersByTenant.set(tenant, this.log.nextShardNumber)
+    if (this.#tenantsWithRemovals.has(tenant)) await this.request()
   }
 
   async request(): Promise<void> {

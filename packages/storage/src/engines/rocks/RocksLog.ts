@@ -126,6 +126,10 @@ export class RocksLog implements RocksHost, ProcessCache {
     this.#count(shard.id, 1)
   }
 
+  hasShardsOf(tenant: string): boolean {
+    return this.#shardCountsByTenant.has(tenant)
+  }
+
   /** Whether the shard exists, and its tenant has no other one in any shard group. */
   isLastOfTenant(id: ShardId): boolean {
     return !isMarker(id) && this.#shardCountsByTenant.get(tenantOf(id)) === 1 && this.shardsByName.has(shardIdToString(id))
