@@ -40,7 +40,7 @@ it("holds a mirror to the rate and the stored bytes of its tenant, and counts wh
   await produce(100)
 
   await target.admin("PUT", "tenants/default", { publishMessagesPerSecondMax: 5 })
-  await target.admin("PUT", "mirrors/old", { brokers: [source.address], topics: ["*"], groups: [] })
+  await target.admin("PUT", "mirrors/old", { brokers: [source.address], topics: ["orders"], groups: [] })
   await until(async () => (await usage()).throttledPublishes >= 20, "the mirror has been slowed twice")
   expect((await usage()).messagesIn).toBeLessThan(500)
   await target.admin("PUT", "tenants/default", { publishMessagesPerSecondMax: null })
@@ -51,6 +51,18 @@ it("holds a mirror to the rate and the stored bytes of its tenant, and counts wh
   await target.shows("old", /see its quota storedBytesMax/)
   await produce(10)
   expect(await usage()).toMatchObject({ messagesIn: 1000, refusedPublishes: 0 })
+
+  // These promotions would outlast the test if they waited for their timeout.
+  const refusalOf = async (mirror: string) =>
+    (await target.api("POST", `mirrors/${mirror}/promote`, { timeoutSeconds: 120 })).body.message
+  expect(await refusalOf("old")).toMatch(
+    /quota of stored bytes, .* at 1100 in the source.* tenant alter default --stored-bytes-max/
+  )
+  await source.createTopic("empty")
+  await target.admin("PUT", "mirrors/late", { brokers: [source.address], topics: ["empty"], groups: [] })
+  await target.shows("late", /see its quota storedBytesMax/)
+  expect(await refusalOf("late")).toContain("quota of stored bytes, and the comparison with the source is unfinished")
+
   await target.admin("PUT", "tenants/default", { storedBytesMax: null })
   await expectEqualLogs(source, target, "orders")
 })

@@ -26,6 +26,8 @@ const pollMs = 20
 /** The paced reads of a registry may add this much to the timeout. The command line waits for 60 s more. */
 const schemasMsMax = 40_000
 const jobsWaitMsMax = 10_000
+/** A complete copy can be promoted at the quota, so the round of offsets gets this long before the quota is blamed. */
+const offsetsAtQuotaMsMax = 5000
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
@@ -46,6 +48,15 @@ const growthSince = async (context: MirrorContext, before: ReadonlyArray<SourceE
   return grown && `${nameOf(grown)} has grown from offset ${endsByName.get(nameOf(grown)) ?? 0} to ${grown.endOffset}`
 }
 
+/** A mirror fetches nothing at its tenant's quota of stored bytes, so waiting would not remove the obstacle. */
+const refuseAtQuota = ({ identity: { tenant }, quota }: MirrorContext, obstacle: string): void => {
+  if (quota.refusal() === undefined) return
+  throw new Error(
+    `the copy has stopped at the tenant's quota of stored bytes, and ${obstacle}. Raise the quota with ` +
+      `"effectmq tenant alter ${tenant} --stored-bytes-max SIZE", delete other stored messages, or fail over to keep only the copied records`
+  )
+}
+
 const awaitRecords = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>, deadlineMs: number): Promise<void> => {
   const obstacleOf = async (end: SourceEnd): Promise<string | undefined> => {
     const local = context.copiedTopics().get(end.topic)
@@ -63,8 +74,11 @@ const awaitRecords = async (context: MirrorContext, ends: ReadonlyArray<SourceEn
   for (const chunk of inChunks(ends, 64)) {
     await waitUntil(deadlineMs, async () => {
       const obstacle = (await Promise.all(chunk.map(obstacleOf))).find((one) => one !== undefined)
+      if (obstacle === undefined) return undefined
+      refuseAtQuota(context, obstacle)
       // A copy that is ahead of the ends never equals them.
-      if (obstacle !== undefined) await checkQuiet(context, ends).then(() => sleep(5 * pollMs))
+      await checkQuiet(context, ends)
+      await sleep(5 * pollMs)
       return obstacle
     })
   }
@@ -78,13 +92,14 @@ const checkQuiet = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>
 const awaitOffsets = async (context: MirrorContext, deadlineMs: number): Promise<void> => {
   const offsetSync = { id: randomId(), shardGroupIds: shardGroupIdsOf(context.host.metadata.image()) }
   await context.changeMirror((mirror) => ({ ...mirror, offsetSync }))
+  const quotaDeadlineMs = Math.min(deadlineMs, performance.now() + offsetsAtQuotaMsMax)
   await waitUntil(deadlineMs, () => {
     const current = context.definitionIn()?.value.offsetSync
     if (current?.id !== offsetSync.id) throw new Error("the mirror was changed meanwhile")
     for (const { state, topic } of context.copiedTopics().values()) refuseStopped(topic.name, stopReasonOf(state))
-    return current.shardGroupIds.length === 0
-      ? undefined
-      : "the offsets of the consumer groups are not all copied, or a partition is still compared with its source: see the mirror's status"
+    if (current.shardGroupIds.length === 0) return undefined
+    if (performance.now() > quotaDeadlineMs) refuseAtQuota(context, "the comparison with the source is unfinished")
+    return "the offsets of the consumer groups are not all copied, or a partition is still compared with its source: see the mirror's status"
   })
 }
 
