@@ -11,15 +11,15 @@ import { compiler, Project, root } from "./Project.js"
 
 export const bundlerPackages = ["webpack@5.114.5"]
 
-/** The rule needs the libraries for patterns, and the directory needs SQLite. */
+/** The message arrives only through the rewrite rule, whose lazy repetition needs the libraries for patterns. The directory needs SQLite. */
 const program = `import { startBroker } from "effectmq/broker"
 const main = async () => {
   const rewrite = [{ action: "publish", source: "x/#", regex: "^x/(.+?)$", dest: "y/$1" }]
   const [, , directory] = process.argv
   for (const options of [{ listen: { "mqtt.tcp": 0 } }, { listen: { "kafka.tcp": 0, "amqp.tcp": 0 }, directory }]) {
     const broker = await startBroker({ ...options, settings: { "mqtt.rewrite": rewrite } })
-    const lamps = await broker.subscribe("lamp")
-    await broker.publish("lamp", "on")
+    const lamps = await broker.subscribe("y/lamp")
+    await broker.publish("x/lamp", "on")
     await broker.stop()
     for await (const { payload } of lamps) console.log(payload.toString())
   }
