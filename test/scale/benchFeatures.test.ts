@@ -1,7 +1,10 @@
 /** The table of `npm run bench -- features`. Nothing here is timed. */
-import { describe, expect, it } from "vitest"
+import { readdirSync, readFileSync } from "node:fs"
+import { describe, expect, it, onTestFinished } from "vitest"
+import { Resources } from "../bench/features/Bench.ts"
 import { Arrivals, polling } from "../bench/features/flows.ts"
 import { benchFeatures, type Options } from "../bench/features/main.ts"
+import { startProgram } from "../bench/features/startProgram.ts"
 import { controlOf, type Row, rows, rowsMatching } from "../bench/features/table.ts"
 
 const namesOf = (some: ReadonlyArray<Row>) => some.map(({ name }) => name)
@@ -56,6 +59,17 @@ describe("the command", () => {
     expect(await run(options)).toEqual({ code: 2, lines: [expect.stringContaining(text)] })
   })
 })
+
+it("profiles the program whose time a case counts", async () => {
+  const resources = new Resources()
+  onTestFinished(async () => void (await resources.close()))
+  const { profiler, step } = await startProgram(resources, "embedded-publish", 0, 10)
+  await profiler?.start()
+  expect(await step()).toBe(1000)
+  await profiler?.stop(resources.path("a case"))
+  const profiles = readdirSync(resources.path(".")).map((name) => readFileSync(resources.path(name), "utf8"))
+  expect(profiles.map((text) => text.includes("features/program.ts"))).toEqual([true])
+}, 30_000)
 
 describe("a step", () => {
   it("counts messages that arrive before it waits, and fails with its connection", async () => {

@@ -2,6 +2,7 @@
  * What a case of `npm run bench -- features` consists of.
  */
 import type { Bench, Setup } from "./Bench.ts"
+import type { Profiler } from "./Profiler.ts"
 
 /** Does a fixed amount of work, waits until all of it is done, and returns the number of operations. */
 export type Step = () => Promise<number>
@@ -12,6 +13,8 @@ export interface Workload {
   readonly beforeStep?: () => Promise<unknown>
   /** The processor time that counts, in microseconds. By default it is that of the broker. */
   readonly usedMicros?: () => number
+  /** Profiles the processes whose time counts. By default they are those of the broker. */
+  readonly profiler?: Profiler
   /** A step takes so long that it runs only once, without a warm-up. */
   readonly runsOnce?: boolean
 }

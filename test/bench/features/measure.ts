@@ -4,6 +4,7 @@
 import { median } from "../report.mjs"
 import { Bench, type Broker, type Setup } from "./Bench.ts"
 import type { Case, Workload } from "./Case.ts"
+import { profilerOf } from "./Profiler.ts"
 
 export interface Method {
   readonly rounds: number
@@ -72,9 +73,10 @@ const warmUp = async (one: Case, side: Side, roundMicros: number): Promise<void>
 }
 
 const profile = async (side: Side, path: string, roundMicros: number): Promise<void> => {
-  await side.bench.cluster.probe("startProfile")
+  const { profiler = profilerOf(side.bench.cluster) } = side
+  await profiler.start()
   await runRound(side, firstWarmUpRounds * roundMicros)
-  await side.bench.cluster.probe("stopProfile", path)
+  await profiler.stop(path)
 }
 
 const medianRatio = (side: Side, base: Side): number =>

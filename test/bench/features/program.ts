@@ -1,6 +1,6 @@
 /**
  * Programs whose processor time counts in place of the broker's: `node program.ts NAME PORT`. Each prints a line when it is ready.
- * It then does one step for each line of its input, and prints the number of operations.
+ * It then does one step for each empty line of its input, and prints the number of operations. The lines `start` and `stop PREFIX` are for its profiler.
  */
 import { once } from "node:events"
 import { createServer } from "node:http"
@@ -8,6 +8,7 @@ import { createInterface } from "node:readline"
 import type { Step } from "./Case.ts"
 import { request } from "./clients/http.ts"
 import { repeated } from "./flows.ts"
+import { ownProfiler } from "./Profiler.ts"
 
 const [name, port, bytes] = [process.argv[2], Number(process.argv[3]), Number(process.argv[4])]
 const payload = "x".repeat(bytes)
@@ -48,4 +49,8 @@ export type ProgramName = keyof typeof programs
 
 const step = await new Map(Object.entries(programs)).get(name)?.()
 console.log(0)
-for await (const _line of createInterface(process.stdin)) console.log(step ? await step() : 0)
+for await (const line of createInterface(process.stdin)) {
+  if (line === "start") await ownProfiler.start()
+  else if (line.startsWith("stop ")) await ownProfiler.stop(line.slice("stop ".length))
+  console.log(step && line === "" ? await step() : 0)
+}

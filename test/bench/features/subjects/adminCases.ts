@@ -12,6 +12,7 @@ import { request } from "../clients/http.ts"
 import { createTopic, filledTopic } from "../clients/kafka.ts"
 import { mqttSubscriber, openMqtt } from "../clients/mqtt.ts"
 import { flow } from "../flows.ts"
+import { profilerOf } from "../Profiler.ts"
 import { jsonReadings, jsonSchema, registerSchema } from "../readings.ts"
 import { startProgram } from "../startProgram.ts"
 
@@ -49,7 +50,7 @@ const listing = (
   prepare: async (bench, count) => {
     const own = await bench.otherBroker(setup)
     const read = await fill(own, count)
-    return { step: () => read().then(() => 1), usedMicros: own.clock.usedMicros }
+    return { step: () => read().then(() => 1), usedMicros: own.clock.usedMicros, profiler: profilerOf(own.cluster) }
   }
 })
 

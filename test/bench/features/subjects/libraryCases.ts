@@ -15,6 +15,7 @@ import { createTopic, kafkaJs } from "../clients/kafka.ts"
 import { mqttPair } from "../clients/mqtt.ts"
 import { Arrivals, flow } from "../flows.ts"
 import { ownMicros } from "../ProcessorClock.ts"
+import { ownProfiler } from "../Profiler.ts"
 import type { ProgramName } from "../program.ts"
 import { jsonReadings } from "../readings.ts"
 import { startProgram } from "../startProgram.ts"
@@ -51,7 +52,7 @@ const inClient = (
     const arrivals = new Arrivals()
     const send = await prepare(bench, arrivals)
     const step: Step = () => send(orders).then(() => orders.length)
-    return { step: flow(step, arrivals), usedMicros: ownMicros }
+    return { step: flow(step, arrivals), usedMicros: ownMicros, profiler: ownProfiler }
   }
 })
 

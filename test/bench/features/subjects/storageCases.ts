@@ -24,6 +24,7 @@ import {
   type Topic
 } from "../clients/kafka.ts"
 import { repeated } from "../flows.ts"
+import { profilerOf } from "../Profiler.ts"
 import { jsonReadings } from "../readings.ts"
 import { amqpCases } from "./amqpCases.ts"
 import { kafkaCases } from "./kafkaCases.ts"
@@ -175,7 +176,7 @@ export const storageCases: Cases = {
       const own = await bench.otherBroker()
       const { count } = await filledTopic(own, total, { recordCount: 1000 })
       const step = () => own.call("GET", "/backup?bytesPerSecond=1000000000000").then(() => count)
-      return { step, usedMicros: own.clock.usedMicros }
+      return { step, usedMicros: own.clock.usedMicros, profiler: profilerOf(own.cluster) }
     }
   },
   restore: {
