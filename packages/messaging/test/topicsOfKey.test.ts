@@ -11,7 +11,10 @@ const treeOf = (filters: ReadonlyArray<string>) => {
 
 it.each([
   [["#", "a/b/#", "x.y/#"], undefined],
-  [["a.b/#", "#"], ["a.b/c/d"]],
+  [
+    ["a.b/#", "#"],
+    ["a.b/c/d", "a/b/c/d"]
+  ],
   [["a.b/#", "a.b/c.d"], ["a.b/c.d"]],
   [
     ["a.b/+/d", "a/+/c/d"],
@@ -19,7 +22,7 @@ it.each([
   ],
   [
     ["a.b/c/d", "a/b.c/d", "a/#"],
-    ["a.b/c/d", "a/b.c/d"]
+    ["a.b/c/d", "a/b.c/d", "a/b/c/d"]
   ],
   [["a.b.c.d/#"], ["a.b.c.d"]]
 ])("the key a.b.c.d for the filters %j has the topics %j", (filters, topics) => {

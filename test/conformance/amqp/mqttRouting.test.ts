@@ -63,6 +63,17 @@ describe.skipIf(isStandIn || isGuest)("between MQTT and amq.topic", () => {
       expect(heard).toEqual(["public.plans/a"])
     })
 
+    it("does not take a message from a wider filter that may read only its form with slashes", async () => {
+      await addRule("deny", "subscribe", "v3.0/#")
+      const [eve, bob, heard] = [await mqttAs("eve"), await mqttAs("bob"), [] as Array<string>]
+      await eve.on("message", (topic) => heard.push(`eve ${topic}`)).subscribeAsync("#", { qos: 1 })
+      await bob.on("message", (topic) => heard.push(`bob ${topic}`)).subscribeAsync(["v3.0/#", "#"], { qos: 1 })
+      const channel = await open("", "bob:secret")
+      for (const key of ["v3.0.run", "end"]) channel.publish("amq.topic", key, Buffer.from("x"), { persistent: true })
+      await until(() => heard.includes("eve end") && heard.includes("bob end"), "the last message arrives")
+      expect(heard.toSorted()).toEqual(["bob end", "bob v3.0/run", "eve end", "eve v3/0/run"])
+    })
+
     it("gets only the AMQP messages of users who may publish to it", async () => {
       await addRule("deny", "publish", "v2.0/#")
       const [bob, heard] = [await mqttAs("bob"), [] as Array<string>]

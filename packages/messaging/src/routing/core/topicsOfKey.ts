@@ -2,7 +2,8 @@
  * Chooses the MQTT topics of a message that has a routing key. The key `spBv1.0.mill` stands for `spBv1/0/mill` and for `spBv1.0/mill`.
  *
  * RabbitMQ gives such a message to the subscribers of both, always under the first name. A subscriber must get a topic that matches its filter
- * [MQTT-3.3.2-3], so the name is taken from the filters. The message is published more than once only if no single name matches them all.
+ * [MQTT-3.3.2-3], so the name is taken from the filters. The name with slashes is also published if any filter matches it, because a subscriber may be
+ * allowed only that one.
  */
 import type { KeyFilters } from "../../topics/core/KeyFilterTree.js"
 import { matchesFilter } from "../../topics/core/TopicFilter.js"
@@ -37,5 +38,7 @@ export const topicsOfKey = (
     if (mayPublish(topic) && topics.push(topic) === topicsMax) break
   }
   if (topics.length === 0) return undefined
-  return trees.every((tree) => tree.filtersOf(plainTopic).every(isReached)) ? topics : [plainTopic, ...topics]
+  const plainFilters = trees.flatMap((tree) => tree.filtersOf(plainTopic))
+  if (plainFilters.length === 0) return topics
+  return plainFilters.every(isReached) ? [...topics, plainTopic] : [plainTopic, ...topics]
 }
