@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. `--cases mqtt,kafka,amqp,replicas` chooses
- * among these parts, and `--peers mosquitto` adds that column. `--before DIR` adds a column for another clone to the MQTT and Kafka tables.
- * EffectMQ has its default durability in every case.
+ * `npm run bench -- protocols`: MQTT, Kafka, AMQP, RocketMQ and three replicas, each beside its strongest peer.
+ * `--cases mqtt,kafka,amqp,rocketmq,replicas` chooses among these parts, and `--peers mosquitto` adds that column. `--before DIR` adds
+ * a column for another clone to the MQTT and Kafka tables. EffectMQ has its default durability, unless a row says otherwise.
  *
  * `--write` replaces a part's table and plot in docs/benchmarks.md and its row in the README, as soon as all runs of that part have succeeded.
  */
@@ -15,6 +15,7 @@ import { benchMqtt } from "./mqtt.mjs"
 import { peers as mqttPeers, versionIn } from "./peers.mjs"
 import { plotFileOf, ratePlotOf } from "./ratePlots.mjs"
 import { median, number, replaceRow, replaceSection, table, today } from "./report.mjs"
+import { apacheVersion, benchRocketMq } from "./rocketmq/main.mjs"
 import { compare, extremesOf, figureOf, outcomesOf } from "./verdict.mjs"
 
 const page = new URL("../../docs/benchmarks.md", import.meta.url)
@@ -51,13 +52,15 @@ const size = (of, what, name, unit) => ({ of, what, name, unit, figure: "value",
 const mqttRate = (of, what, name) => rate(of, what, name, { work: (run) => run.cpuMicrosPerMessage })
 const amqpRate = (of, what, name) => rate(of, what, name, { figure: "arrived", work: (run) => 1 / run.value })
 const kafkaRate = (of, what, name, unit = "records/s") => rate(of, what, name, { unit, work: (run) => run.seconds })
+const sendRate = (of, what, name) => rate(of, what, name, { figure: "sent", work: (run) => run.sendCost })
 const replicatedRate = (of, what, name, peer) => rate(of, what, name, { figure: "arrived", work: (run) => 1 / run.value, peer })
 
 const peers = {
   flashmq: { label: "FlashMQ", version: mqttPeers.flashmq.version },
   mosquitto: { label: "Mosquitto", version: mqttPeers.mosquitto.version },
   kafka: { label: "Apache Kafka", version: brokers.kafka.version },
-  rabbitmq: { label: "RabbitMQ", version: amqpPeers.rabbitmq.version }
+  rabbitmq: { label: "RabbitMQ", version: amqpPeers.rabbitmq.version },
+  rocketmq: { label: "Apache RocketMQ", version: apacheVersion }
 }
 
 /**
@@ -116,7 +119,7 @@ const parts = {
     ]
   },
   amqp: {
-    title: "AMQP 0.9.1",
+    title: "AMQP",
     bench: benchAmqp,
     peers: ["rabbitmq"],
     durability:
@@ -125,11 +128,23 @@ const parts = {
       amqpRate("transient", "10 queues, transient", "transient"),
       amqpRate("fsync", "10 queues, persistent, confirms and acks", "persistent"),
       amqpRate("one-in-flight", "100 queues, persistent, one message in flight", "one message in flight"),
+      amqpRate("amqp-1.0", "AMQP 1.0, 10 queues, durable messages", "AMQP 1.0"),
       time("latency", "p99 at 5,000 msg/s, persistent, confirms", "p99")
     ]
   },
+  rocketmq: {
+    title: "RocketMQ",
+    bench: benchRocketMq,
+    peers: ["rocketmq"],
+    durability: "To sync in the background, EffectMQ has the durability `interval`, and Apache RocketMQ its default, `ASYNC_FLUSH`.",
+    rows: [
+      sendRate("sync", "send 1 KiB, both brokers sync before they answer", "synced sends"),
+      sendRate("async", "send 1 KiB, both brokers sync in the background", "unsynced sends"),
+      rate("async", "consume those messages", "consuming", { figure: "consumed", work: (run) => run.consumeCost })
+    ]
+  },
   replicas: {
-    title: "Kafka and AMQP, three replicas",
+    title: "three replicas",
     bench: benchReplication,
     peers: ["kafka", "rabbitmq"],
     durability: "EffectMQ and RabbitMQ sync to disk on a majority before they acknowledge. Apache Kafka by default does not.",
@@ -162,12 +177,7 @@ const reportOf = (part, present, resultsByCase, before) => {
   return {
     table: table(cells),
     summary: `${part.title}, ${against}: ${[extremesOf(rates), ...others].join("; ")}.`,
-    readmeRow: [
-      part.title,
-      part.peers.map((peer) => peers[peer].label).join(", "),
-      ...outcomesOf(rates),
-      mqttPeers.effectmq.version()
-    ],
+    readmeRow: [part.title, part.peers.map((peer) => peers[peer].label).join(", "), ...outcomesOf(rates)],
     hasAllRows: part.rows.every((row) => !Number.isNaN(compared(row).lead))
   }
 }

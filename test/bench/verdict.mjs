@@ -36,14 +36,10 @@ export const extremesOf = (comparisons) => {
   return `at best ${best}, at worst ${worst}`
 }
 
-/** The README's cells: the wins, the number of level cases, and the losses. */
+/** The README's cells: the numbers of faster, level and slower cases, and the best and the worst case. */
 export const outcomesOf = (comparisons) => {
   const clear = comparisons.filter(({ text }) => !text.startsWith("level"))
-  const listed = (some) => some.map(({ name, text }) => `${text.replace(/ (faster|slower)/, "")} (${name})`).join(", ") || "-"
+  const winCount = clear.filter(({ lead }) => lead > 1).length
   const levelCount = comparisons.length - clear.length
-  return [
-    listed(clear.filter(({ lead }) => lead > 1)),
-    levelCount === 0 ? "-" : `${levelCount} of ${comparisons.length} cases`,
-    listed(clear.filter(({ lead }) => lead < 1))
-  ]
+  return [...[winCount, levelCount, clear.length - winCount].map(String), ...bestAndWorstOf(comparisons)]
 }

@@ -37,10 +37,9 @@ const start = async (dataDir: string) => {
   return broker
 }
 
-/** Connections go to the processes in turn, so each has one of these sessions. */
-const readers = ["one", "two"]
+/** The kernel chooses the process of a connection. With so many sessions, a process has none in one run of a billion. */
+const readers = Array.from({ length: 32 }, (_, index) => `reader-${index}`)
 
-/** One message through each process. */
 const publish = async ({ port }: BrokerProcess, text: string) => {
   for (const turn of [1, 2]) {
     const client = await connectAsync(`mqtt://127.0.0.1:${port}`)

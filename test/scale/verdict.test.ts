@@ -34,8 +34,11 @@ it("puts the worst case beside the best", () => {
 
 it("claims no win in the README if the ranges overlap", () => {
   const named = (name: string, ...ours: Array<number>) => ({ name, ...compare(ours, [100], rate) })
-  expect(outcomesOf([named("noisy", 90, 230, 300), named("TLS", 50)])).toEqual(["-", "1 of 2 cases", "**2.0x** (TLS)"])
-  expect(outcomesOf([named("small", 300), named("large", 150)])).toEqual(["3.0x (small), 1.5x (large)", "-", "-"])
+  const rowOf = (...comparisons: Array<ReturnType<typeof named>>) => outcomesOf(comparisons).join(" | ")
+  expect(rowOf(named("noisy", 90, 230, 300), named("TLS", 50))).toBe(
+    "0 | 1 | 1 | level, median 2.3x faster (noisy) | **2.0x slower** (TLS)"
+  )
+  expect(rowOf(named("small", 300), named("large", 150))).toBe("2 | 0 | 0 | 3.0x faster (small) | 1.5x faster (large)")
 })
 
 it.for(["mqtt", "kafka", "amqp", "replicas"])("the plot of %s shows the figures of its table", (section) => {

@@ -160,11 +160,9 @@ describe("exit codes", { timeout }, () => {
       ["topic", "create"],
       ["pub", "-t", "a"],
       ["sub", "-t", "a", "-q", "7"],
-      ["user", "add", "a"]
+      ["user", "add", "a", "--admin", "http://127.0.0.1:1"]
     ]) {
-      expect(await run([...parameters, ...(parameters[0] === "user" ? ["--admin", "http://127.0.0.1:1"] : [])])).toMatchObject({
-        code: parameters[0] === "user" ? 3 : 2
-      })
+      expect(await run(parameters)).toMatchObject({ code: 2 })
     }
   })
 

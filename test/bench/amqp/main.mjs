@@ -95,6 +95,6 @@ export const benchAmqp = async ({
   }
   await stopShared()
   if (rows.length > 0) say(`\n${table(rows)}`)
-  if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, runs, seconds, say })
+  if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, onCase, runs, seconds, say })
   return failures === 0 ? 0 : 1
 }

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- rocketmq`: sending and consuming 1 KiB by the remoting protocol, beside Apache RocketMQ (`npm run test:peers -- --install rocketmq`).
+ * `npm run bench -- rocketmq`: sending and consuming 1 KiB by the remoting protocol, beside Apache RocketMQ, which it installs as a test peer.
  *
  * Each broker has one core and is started for each flush policy. Apache's name server shares its broker's process, which has the JVM's own heap size and
  * no proxy. Memory is the peak resident size, with and without the pages of mapped files.
@@ -9,6 +9,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { install } from "../../peers/installs.mjs"
 import { configureApache, javaArguments } from "../../peers/rocketmq/apache.mjs"
 import { cpuMicroseconds, freePort, start, stop, untilAccepts, untilReady } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
@@ -18,6 +19,9 @@ import { askRoute, consume, queues, send } from "./load.mjs"
 const bin = fileURLToPath(new URL("../../../services/cli/bin/effectmq.js", import.meta.url))
 const topic = "bench"
 const warmUpSeconds = { send: 8, consume: 4 }
+
+export const apacheVersion = () =>
+  /rocketmq-proxy:([\d.]+)/.exec(readFileSync(new URL("../../peers/rocketmq/peers.json", import.meta.url), "utf8"))[1]
 
 const peers = {
   effectmq: async (folder, isSynced) => {
@@ -43,6 +47,7 @@ const peers = {
     return { child, port }
   },
   rocketmq: async (folder, isSynced) => {
+    install("rocketmq")
     const ports = { nameServer: await freePort(), broker: await freePort(), replication: await freePort(), grpc: 0, proxy: 0 }
     configureApache(folder, ports, { flushDiskType: isSynced ? "SYNC_FLUSH" : "ASYNC_FLUSH" })
     const words = ["-c", 'cd "$0" && exec java "$@"', folder, ...javaArguments("rocketmq", "AllInOne", folder)]
@@ -73,7 +78,7 @@ const measure = async (peer, isSynced, runs, seconds) => {
         figures.push({ rate: (1000 * count) / (performance.now() - beganMs), cost: (cpuMicroseconds(child.pid) - used) / count })
       }
       const rates = figures.map(({ rate }) => rate)
-      result[name] = { rates, cost: median(figures.map(({ cost }) => cost)) }
+      result[name] = { figures, rates, cost: median(figures.map(({ cost }) => cost)) }
     }
     return result
   } finally {
@@ -97,7 +102,15 @@ const rateRow = (name, own, other) => ({
 
 const cases = { async: false, sync: true }
 
-export const benchRocketMq = async ({ asked = Object.keys(peers), chosen = Object.keys(cases), list, runs, say, seconds }) => {
+/** One entry for each run, as `protocols` reads them. */
+const runsOf = ({ consume, send }) =>
+  send.figures.map(({ cost, rate }, run) => {
+    const consumed = consume?.figures[run]
+    return { sent: rate, sendCost: cost, consumed: consumed?.rate, consumeCost: consumed?.cost }
+  })
+
+export const benchRocketMq = async (options) => {
+  const { asked = Object.keys(peers), chosen = Object.keys(cases), list, onCase, runs, say, seconds } = options
   if (list) {
     say(Object.keys(cases).join("\n"))
     return 0
@@ -107,6 +120,7 @@ export const benchRocketMq = async ({ asked = Object.keys(peers), chosen = Objec
   for (const name of chosen) {
     const results = {}
     for (const peer of asked) results[peer] = await measure(peer, cases[name], runs, seconds)
+    onCase?.(name, Object.fromEntries(asked.map((peer) => [peer, runsOf(results[peer])])))
     const { effectmq: own, rocketmq: other } = results
     rows.push(rateRow(`send, ${name} flush: messages a second`, own?.send, other?.send))
     if (!cases[name]) rows.push(rateRow("consume: messages a second", own?.consume, other?.consume))
