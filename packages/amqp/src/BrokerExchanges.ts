@@ -30,6 +30,7 @@ import { AmqpError, ReplyCode } from "./codec/ReplyCode.js"
 import type { VirtualHost } from "./hosts/VirtualHost.js"
 import { nameRights } from "./access/NameRights.js"
 import { as091 } from "./messages/Formats.js"
+import { dependsOnUnknownSubscribers } from "./publishing/hostPublish.js"
 import { denialOf, passOwn } from "./publishing/ownPublish.js"
 import { fromPlain, toPlain } from "./messages/PlainProperties.js"
 import { withoutMqttOrigin } from "./messages/withoutMqttOrigin.js"
@@ -80,6 +81,8 @@ const publish = (
   if (denial !== undefined) return done(denial)
   const blocked = context.blockedBy(tenant)
   if (blocked !== undefined) return done(unavailable(`the node is ${blocked}`))
+  if (destination.isMandatory === true && dependsOnUnknownSubscribers(host, exchange, given))
+    return done(unavailable("the MQTT subscribers of the topic are not known yet"))
   const { message = given, refusal, trace } = (sender.skipsInterceptors === true ? undefined : passOwn(own)) ?? {}
   if (refusal !== undefined) return settleRefusal(refusal, done)
   trace?.end(undefined)

@@ -1,5 +1,6 @@
 import { expect, it, vi } from "@effect/vitest"
 import { Messaging } from "@effectmq/messaging/Messaging"
+import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { addStandIn } from "@effectmq/messaging/space/StandIn"
 import amqp from "amqplib"
 import * as Effect from "effect/Effect"
@@ -71,5 +72,24 @@ it.live("the admin API says that a message was not routed, once the MQTT subscri
       body: { exchange: "amq.topic", routingKey: "a.b", payload: "x", isText: true, properties: { deliveryMode: 2 } }
     })
     expect(body).toEqual({ routed: false })
+  }).pipe(Effect.provide(wholeServer()))
+)
+
+it.live("the broker's own mandatory publish fails until the MQTT subscribers are known, and then as unroutable", () =>
+  Effect.gen(function* () {
+    const publisher = yield* BrokerPublisher
+    const publish = Effect.callback<PublishFailure | undefined>((resume) =>
+      publisher.publish(
+        { tenant: "default", clientId: "$rule/alarms" },
+        { to: "exchange", exchange: "amq.topic", routingKey: "a.b", isMandatory: true },
+        { payload: Buffer.from("x"), headers: [], isDurable: true },
+        (failure) => resume(Effect.succeed(failure))
+      )
+    )
+    yield* api("/amqp/queues/opens-the-host", { method: "PUT", body: {} })
+    const release = addStandIn(yield* (yield* Messaging).space("default"))
+    expect(yield* publish).toMatchObject({ code: "unavailable", reason: expect.stringContaining("not known yet") })
+    release()
+    expect(yield* publish).toMatchObject({ code: "invalid", reason: "no queue takes the message" })
   }).pipe(Effect.provide(wholeServer()))
 )

@@ -120,21 +120,22 @@ export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange,
 
 const subscribersCheckMs = 100
 
-/**
- * A mandatory or unsettled publish must wait while only MQTT sessions that are not known yet could take its message.
- * Returns a promise after which it asks again, or undefined if it need not wait.
- */
+/** Whether only MQTT sessions that are not known yet could take the message. */
+export const dependsOnUnknownSubscribers = (host: HostClient["host"], exchange: Exchange, message: AmqpMessage): boolean => {
+  if (exchange.name === "" || host.topicsLoad?.lacksSubscribers?.(message.routingKey) !== true) return false
+  const { isShared, queues } = host.route(exchange, message, message.routingKey)
+  return isShared && queues.length === 0
+}
+
+/** A mandatory or unsettled publish must wait for those sessions. Returns a promise after which it asks again, or undefined if it need not wait. */
 export const awaitSubscribers = (
   { host }: Pick<HostClient, "host">,
   exchange: Exchange,
   message: AmqpMessage
-): Promise<undefined> | undefined => {
-  if (exchange.name === "" || host.topicsLoad?.lacksSubscribers?.(message.routingKey) !== true) return undefined
-  const { isShared, queues } = host.route(exchange, message, message.routingKey)
-  return isShared && queues.length === 0
+): Promise<undefined> | undefined =>
+  dependsOnUnknownSubscribers(host, exchange, message)
     ? new Promise((resolve) => systemTime.after(subscribersCheckMs, () => resolve(undefined)))
     : undefined
-}
 
 /**
  * Gives a message to its exchange, or to the client that awaits it as a reply. Returns the number of receivers.
