@@ -21,4 +21,6 @@ export const troubleOf = ({ fenced, probation, report }: ClusterNode): string | 
   return probation === undefined ? undefined : "probation"
 }
 
-export const nodeStateOf = (node: ClusterNode): string => [troubleOf(node), node.drain].filter(Boolean).join(", ") || words.alive
+/** A removal begins with a drain, which says nothing about a node that has left. */
+export const nodeStateOf = (node: ClusterNode): string =>
+  [troubleOf(node), node.report?.standing !== "takenOut" && node.drain].filter(Boolean).join(", ") || words.alive

@@ -18,12 +18,13 @@ let clients: ReadonlyArray<RawKafkaClient> = []
 beforeAll(async () => {
   brokers.push(...(await Promise.all([startKafka(authorizer), startEffectMq()])))
   clients = await Promise.all(
-    brokers.map(async ({ port }) => {
+    brokers.map(async ({ port }, index) => {
       const runner = await Runner.open(port)
       const topics = ["a", "b"].map((name) => ({ name, numPartitions: 5, replicationFactor: 1 }))
       await runner.client.call("CreateTopics", 7, { topics, timeoutMs: 30_000 })
       await runner.settle()
-      runnersByClient.set(runner.client, runner)
+      // EffectMQ applies a change before it answers. Its client is no superuser, so ACLs would also close the topic that `settle` uses.
+      if (index === 0) runnersByClient.set(runner.client, runner)
       return runner.client
     })
   )
@@ -182,6 +183,9 @@ it("ACLs are created, matched by filters and deleted", () =>
       for (let asked = 0; asked < 20; asked++) await call("DescribeAcls", 3, filter())
       await call("DeleteAcls", 3, { filters: [filter(), filter()] })
     }
+    const any = { resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 }
+    await call("DeleteAcls", 3, { filters: [{ ...any, resourceNameFilter: null, principalFilter: null, hostFilter: null }] })
+    await settle()
   }))
 
 it("quotas are set, matched by filters and removed", () =>
