@@ -26,7 +26,7 @@ afterAll(async () => {
 const toolOf = (mainClass: string) => (line: string) => shell.run(mainClass, "--bootstrap-server", servers, ...line.split(" "))
 const groups = toolOf("org.apache.kafka.tools.consumer.group.ShareGroupCommand")
 const configure = (group: string) =>
-  toolOf("kafka.admin.ConfigCommand")(
+  toolOf("org.apache.kafka.tools.ConfigCommand")(
     `--group ${group} --alter --add-config share.auto.offset.reset=earliest,share.delivery.count.limit=3`
   )
 

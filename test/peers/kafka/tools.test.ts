@@ -46,7 +46,7 @@ const toolOf =
 
 const topicCommand = "org.apache.kafka.tools.TopicCommand"
 const topics = toolOf(topicCommand)
-const configs = toolOf("kafka.admin.ConfigCommand")
+const configs = toolOf("org.apache.kafka.tools.ConfigCommand")
 const acls = toolOf("org.apache.kafka.tools.AclCommand")
 const quorum = toolOf("org.apache.kafka.tools.MetadataQuorumCommand")
 

@@ -140,7 +140,7 @@ it("logs in at Apache Kafka with SCRAM, renews its session, copies ACLs, and sto
   await source.produce("orders", 0, ["first"])
   await source.commit("billing", "orders", 0, 1)
   const user = ["--entity-type", "users", "--entity-name", "copier", "--add-config", "SCRAM-SHA-512=[password=secret]"]
-  await runTool("kafka.admin.ConfigCommand", ["--bootstrap-server", `127.0.0.1:${port}`, "--alter", ...user])
+  await runTool("org.apache.kafka.tools.ConfigCommand", ["--bootstrap-server", `127.0.0.1:${port}`, "--alter", ...user])
   // The rights that the reference lists: Read and DescribeConfigs on the topic, Describe on the group and on the cluster.
   const grants = [
     [2, "orders", 3],

@@ -72,7 +72,7 @@ it("Kafka", async () => {
   await remote.disconnect()
   for (const name of mechanisms) {
     const user = ["--entity-type", "users", "--entity-name", "edge", "--add-config", `${name}=[password=s3cret]`]
-    await runTool("kafka.admin.ConfigCommand", ["--bootstrap-server", `127.0.0.1:${plainPort}`, "--alter", ...user])
+    await runTool("org.apache.kafka.tools.ConfigCommand", ["--bootstrap-server", `127.0.0.1:${plainPort}`, "--alter", ...user])
   }
   const common = { type: "kafka", url: `kafkas://edge:s3cret@localhost:${securePort}`, remoteTopic: "secure" }
   await admin.put("connectors/out", { ...common, mechanism: mechanisms[0], ...source })
