@@ -136,7 +136,8 @@ const parts = {
     title: "RocketMQ",
     bench: benchRocketMq,
     peers: ["rocketmq"],
-    durability: "To sync in the background, EffectMQ has the durability `interval`, and Apache RocketMQ its default, `ASYNC_FLUSH`.",
+    durability:
+      "To sync in the background, EffectMQ has the durability `interval`, and Apache RocketMQ its default, `ASYNC_FLUSH`.",
     rows: [
       sendRate("sync", "send 1 KiB, both brokers sync before they answer", "synced sends"),
       sendRate("async", "send 1 KiB, both brokers sync in the background", "unsynced sends"),

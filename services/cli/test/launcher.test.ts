@@ -15,7 +15,12 @@ import { outcomeOf, said } from "./cliProcess.js"
 
 const entry = fileURLToPath(new URL("./launchedProgram.mjs", import.meta.url))
 
-const start = (program: string, words: ReadonlyArray<string> = [], environment = {}, channel: ReadonlyArray<"ipc"> = []) => {
+const start = (
+  program: string,
+  words: ReadonlyArray<string> = [],
+  environment = {},
+  channel: ReadonlyArray<"ipc" | "pipe"> = []
+) => {
   const env = { PROGRAM: program, ...environment }
   const parent = spawn(process.execPath, [entry, "start", ...words], {
     env,
@@ -62,6 +67,14 @@ it("keeps an inherited descriptor, which `execve` would close", async () => {
   const env = { PROGRAM: "read", HAS_EXECVE: "1", PATH: process.env.PATH }
   const shell = spawn("bash", ["--norc", "-c", '"$0" "$1" start --config <(printf settings)', process.execPath, entry], { env })
   expect(await outcomeOf(shell)).toEqual({ code: 0, stdout: "settings\n", stderr: "" })
+})
+
+it.each([
+  ["does not start again if a preloaded module has a pipe to the parent", ["pipe"], false],
+  ["starts again with a preloaded module that has no such pipe", [], true]
+] as const)("%s", async (_, channel, hasFlags) => {
+  const { outcome } = start("report", [], { HAS_EXECVE: "1", NODE_OPTIONS: "--require node:os" }, channel)
+  expect(JSON.parse((await outcome).stdout).flags.length > 0).toBe(hasFlags)
 })
 
 it("keeps the lifeline to its parent, which `execve` would close", async () => {

@@ -4,6 +4,7 @@
  *
  * The package ships this module and its two imports beside the entry script. They must not load anything of the broker.
  */
+import { fstatSync } from "node:fs"
 import { constants } from "node:os"
 import process from "node:process"
 import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
@@ -23,12 +24,22 @@ const settingsOfEnvironment = (): string =>
 /** Whether `--config <(...)` or a variable names a descriptor. Only the standard streams survive `execve`, or reach a child. */
 const namesDescriptor = (words: string): boolean => /\/(dev|proc\/self)\/fd\//.test(`${words} ${settingsOfEnvironment()}`)
 
+const preload = /(^|\s)(-r|--require|--import|--(experimental[-_])?loader)\b/
+
+/** Whether a preloaded module may talk to the parent through descriptor 3. Unless that is inherited, it is Node's own event queue. */
+const preloadHasDescriptor = (nodeOptions: string): boolean => {
+  if (isWindows || !preload.test(nodeOptions)) return false
+  const descriptor = fstatSync(3)
+  return descriptor.isSocket() || descriptor.isFIFO()
+}
+
 /** Whether a second process would be useless, or would change what the command does. */
 const mustStaySingle = (nodeOptions: string, words: string): boolean =>
   // This process only supervises, and passes the flags to the processes that it starts.
   / --processes[ =]([2-9]|[1-9]\d+)\b/.test(words) ||
   // A debugger or a preloaded module would run in both processes, and the parent would take its ports.
-  /(^|\s)(-r|--require|--import|--(experimental[-_])?loader|--inspect)\b/.test(nodeOptions)
+  preload.test(nodeOptions) ||
+  /(^|\s)--inspect\b/.test(nodeOptions)
 
 const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
   // A Windows console signals both processes, and `kill` would end the child abruptly. Elsewhere, `runProcess` ignores the duplicate.
@@ -46,11 +57,12 @@ const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
 /** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
 export const launch = (memoryBytes = machineBytes()): "broker" | "parent" => {
   const words = process.argv.slice(2).join(" ")
+  const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   // An IPC channel, the pipe of a lifeline or another inherited descriptor would not reach the new process.
-  const needsDescriptors = process.send !== undefined || hasLifeline() || namesDescriptor(words)
+  const needsDescriptors =
+    process.send !== undefined || hasLifeline() || namesDescriptor(words) || preloadHasDescriptor(nodeOptions)
   watchLifeline()
   if (needsDescriptors) return "broker"
-  const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   const flags = startFlags(nodeOptions, memoryBytes)
   const variables = startVariables(process.env, memoryBytes)
   if (flags.length + Object.keys(variables).length === 0) return "broker"
