@@ -31,7 +31,7 @@ import process from "node:process"
 // The bundle contains its own Effect, which a user's parts cannot import.
 const hasParts = "EFFECTMQ_PARTS" in process.env || process.argv.some((word) => /^--parts(=|$)/.test(word))
 
-if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === "broker") {
+if (process.argv[2] !== "start" || (await import("./launcher.js")).launch((await import("node:fs")).fstatSync) === "broker") {
   await import(hasParts ? "./lib/chunks/command.js" : "./bundle/main.js")
 }
 `

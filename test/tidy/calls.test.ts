@@ -22,7 +22,7 @@ const callsOf = (among: ReadonlyArray<Source>, pattern: RegExp, instead: string)
 describe("calls", () => {
   it("node:fs only in storage, where certificates and the table of sockets are read, around simulated applications, and before the command line is loaded", () => {
     const allowed =
-      /^(packages\/storage\/|packages\/runtime\/src\/memory\/machineBytes\.ts$|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/(adminClient\/sendRequest|launcher\/(CodeCache|launcher|runScript))\.ts)$)/
+      /^(packages\/storage\/|packages\/runtime\/src\/memory\/machineBytes\.ts$|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/(listeners\/tls\/Certificates|sockets\/ClientAccount)\.ts$|services\/cli\/(bin\/effectmq\.js|src\/(adminClient\/sendRequest|launcher\/(CodeCache|runScript))\.ts)$)/
     expect(importsOf(/^(node:)?fs(\/|$)/, allowed, "use the storage ports, or the platform's FileSystem in services")).toEqual([])
   })
 

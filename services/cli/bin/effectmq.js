@@ -3,7 +3,7 @@
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  */
 import "./requireNode.js"
-import { existsSync, readdirSync, statSync } from "node:fs"
+import { existsSync, fstatSync, readdirSync, statSync } from "node:fs"
 import process from "node:process"
 
 const from = (path) => new URL(path, import.meta.url)
@@ -32,6 +32,6 @@ if (!existsSync(from("../dist/main.js"))) {
 /** The bundle contains its own Effect, which a user's parts cannot import. */
 const hasParts = "EFFECTMQ_PARTS" in process.env || process.argv.some((word) => /^--parts(=|$)/.test(word))
 
-if (process.argv[2] !== "start" || (await import("../dist/launcher/launcher.js")).launch() === "broker") {
+if (process.argv[2] !== "start" || (await import("../dist/launcher/launcher.js")).launch(fstatSync) === "broker") {
   await import(!hasParts && bundleIsFresh() ? bundle.href : "../dist/main.js")
 }

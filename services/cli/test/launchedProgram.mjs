@@ -2,7 +2,7 @@
  * An entry script like that of the installed package, on a machine with 64 GiB. `PROGRAM` replaces the broker.
  * Unless `HAS_EXECVE` is set, the runtime has no `execve`, as on Windows.
  */
-import { readFileSync, writeSync } from "node:fs"
+import { fstatSync, readFileSync, writeSync } from "node:fs"
 import process from "node:process"
 import { launch } from "../dist/launcher/launcher.js"
 
@@ -45,6 +45,6 @@ const programs = {
 }
 
 if (process.env.HAS_EXECVE === undefined) process.execve = undefined
-if (launch(Number(process.env.GIBIBYTES ?? 64) * 1024 ** 3) === "broker") {
+if (launch(fstatSync, Number(process.env.GIBIBYTES ?? 64) * 1024 ** 3) === "broker") {
   await programs[process.env.PROGRAM]()
 } else if (process.env.KILL_AT_ONCE !== undefined) process.kill(process.pid, "SIGKILL")

@@ -4,7 +4,6 @@
  *
  * The package ships this module and its two imports beside the entry script. They must not load anything of the broker.
  */
-import { fstatSync } from "node:fs"
 import { constants } from "node:os"
 import process from "node:process"
 import { machineBytes } from "@effectmq/runtime/memory/machineBytes"
@@ -26,10 +25,13 @@ const namesDescriptor = (words: string): boolean => /\/(dev|proc\/self)\/fd\//.t
 
 const preload = /(^|\s)(-r|--require|--import|--(experimental[-_])?loader)\b/
 
+/** Node's `fstatSync`, which the entry script provides. */
+type StatOf = (descriptor: number) => { isSocket(): boolean; isFIFO(): boolean }
+
 /** Whether a preloaded module may talk to the parent through descriptor 3. Unless that is inherited, it is Node's own event queue. */
-const preloadHasDescriptor = (nodeOptions: string): boolean => {
+const preloadHasDescriptor = (nodeOptions: string, statOf: StatOf): boolean => {
   if (isWindows || !preload.test(nodeOptions)) return false
-  const descriptor = fstatSync(3)
+  const descriptor = statOf(3)
   return descriptor.isSocket() || descriptor.isFIFO()
 }
 
@@ -55,12 +57,12 @@ const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
 }
 
 /** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
-export const launch = (memoryBytes = machineBytes()): "broker" | "parent" => {
+export const launch = (statOf: StatOf, memoryBytes = machineBytes()): "broker" | "parent" => {
   const words = process.argv.slice(2).join(" ")
   const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   // An IPC channel, the pipe of a lifeline or another inherited descriptor would not reach the new process.
   const needsDescriptors =
-    process.send !== undefined || hasLifeline() || namesDescriptor(words) || preloadHasDescriptor(nodeOptions)
+    process.send !== undefined || hasLifeline() || namesDescriptor(words) || preloadHasDescriptor(nodeOptions, statOf)
   watchLifeline()
   if (needsDescriptors) return "broker"
   const flags = startFlags(nodeOptions, memoryBytes)
