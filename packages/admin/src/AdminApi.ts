@@ -142,6 +142,7 @@ const ownWords = [
   "/api/v1/events",
   "/api/v1/openapi.json",
   "/api/v1/status",
+  "/api/v1/alarms",
   "/api/v1/cluster",
   "/api/v1/history",
   "/api/v1/diagnostics",

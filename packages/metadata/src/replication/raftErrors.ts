@@ -7,6 +7,7 @@ import { InvalidMembership, MetadataUnavailable } from "@effectmq/schemas/metada
 const reasonOf = {
   "not-leader": "no-leader",
   "no-leader": "no-leader",
+  stalled: "no-leader",
   overloaded: "overloaded",
   timeout: "timeout",
   busy: "busy",

@@ -237,7 +237,7 @@ export class RaftDriver {
       const storing = this.handle(ready)
       if (storing !== undefined) {
         return Effect.andThen(
-          storing,
+          this.withReadDeadline(storing),
           Effect.suspend(() => this.handled(appliedBefore) ?? this.carryOut(appliedBefore))
         )
       }
@@ -260,7 +260,18 @@ export class RaftDriver {
   private endTurn(): Effect.Effect<void, RaftStoreError> {
     this.settle()
     if (this.fenced !== undefined || !(this.snapshots.isAtWork || this.board.hasProblems)) return Effect.void
-    return Effect.andThen(this.snapshots.advance, this.board.tellProblems)
+    return Effect.andThen(this.withReadDeadline(this.snapshots.advance), this.board.tellProblems)
+  }
+
+  /** No tick passes while a turn waits for the store, so reads would otherwise wait for as long as the disk hangs. */
+  private withReadDeadline(work: Effect.Effect<void, RaftStoreError>): Effect.Effect<void, RaftStoreError> {
+    return Effect.suspend(() => {
+      const timer = setInterval(() => this.reads.failAll(stalledError()), 2 * this.parts.options.readTimeoutMs)
+      return Effect.ensuring(
+        work,
+        Effect.sync(() => clearInterval(timer))
+      )
+    })
   }
 
   private takeInputs(): void {
@@ -461,6 +472,9 @@ export class RaftDriver {
     this.board.clear()
   }
 }
+
+const stalledError = () =>
+  new RaftUnavailable({ reason: "stalled", message: "this node is waiting for the disk that holds its metadata" })
 
 const noSpaceError = (why: string) => new RaftUnavailable({ reason: "full", message: why })
 
