@@ -9,7 +9,11 @@ import mqtt from "mqtt"
 import { expect, it } from "vitest"
 import { nodesOf } from "./ServerSimulation.js"
 
-it("a mandatory message is returned if no device has its topic, although other nodes have filters of that shape", async () => {
+const patterns = ["devices/ID/commands", "spBv1.0/mill/NCMD/ID", "hosts/10.0.0.ID/load"]
+
+it.each(patterns)("a mandatory message for %s reaches its device, and is returned if there is none", async (pattern) => {
+  const topicOf = (id: number) => pattern.replace("ID", String(id))
+  const keyOf = (id: number) => topicOf(id).replaceAll("/", ".")
   const returned: Array<string> = []
   const received: Array<string> = []
   const application: Application = () => ({
@@ -18,12 +22,11 @@ it("a mandatory message is returned if no device has its topic, although other n
         for (const nodeId of [1, 2, 3]) {
           const devices = await mqtt.connectAsync(`mqtt://node-${nodeId}:1883`)
           devices.on("message", (topic) => received.push(topic))
-          await devices.subscribeAsync(Array.from({ length: 20 }, (_, at) => `devices/${nodeId * 100 + at}/commands`))
+          await devices.subscribeAsync(Array.from({ length: 20 }, (_, at) => topicOf(nodeId * 100 + at)))
         }
         const channel = await (await amqp.connect("amqp://node-1:5672")).createConfirmChannel()
         channel.on("return", ({ fields }) => returned.push(fields.routingKey))
-        for (const id of [1, 119, 2, 219, 3, 319])
-          channel.publish("amq.topic", `devices.${id}.commands`, Buffer.alloc(0), { mandatory: true })
+        for (const id of [1, 119, 2, 219, 3, 319]) channel.publish("amq.topic", keyOf(id), Buffer.alloc(0), { mandatory: true })
         await channel.waitForConfirms()
       }
     },
@@ -31,5 +34,6 @@ it("a mandatory message is returned if no device has its topic, although other n
   })
   const scenario = { seed: 1, nodes: nodesOf(3), faults: [], processFaults: [] }
   const { violations } = await simulateCluster(Presets.simulated(), scenario, { application })
-  expect([violations, returned]).toEqual([[], [1, 2, 3].map((id) => `devices.${id}.commands`)])
+  expect([violations, returned]).toEqual([[], [1, 2, 3].map(keyOf)])
+  expect(received.toSorted()).toEqual([119, 219, 319].map(topicOf))
 })

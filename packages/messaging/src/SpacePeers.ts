@@ -90,6 +90,8 @@ export interface SpacePeers {
   hasRealMatch(topic: string, standInFilter: string): boolean
   /** Whether other groups may have exact filters that this one knows only by their shape. */
   readonly mayHaveCovers: boolean
+  /** The topics with a dot that have this routing key, and that may be such filters. `plainTopic` is the key with a slash for each dot. */
+  coveredTopicsOf(plainTopic: string): ReadonlyArray<string>
   /** Whether a publisher that needs the exact number of receivers should wait, because the topic's owner is being asked for them. */
   awaitsOwner(topic: string): boolean
   /** A client of this group has it, or has it no more. */

@@ -12,7 +12,7 @@ import { countedShapesMax, FrequentShapes } from "../src/cluster/owners/Frequent
 import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
 import { OwnerLayout, slotOf } from "../src/cluster/owners/OwnerLayout.js"
 import { OwnerLink } from "../src/cluster/owners/OwnerLink.js"
-import { shapeHashOf, shapeOf } from "../src/cluster/owners/shapeOf.js"
+import { shapeHashOf, shapeOf, spellingOf } from "../src/cluster/owners/shapeOf.js"
 import type { PeerGroups } from "../src/cluster/PeerGroups.js"
 import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
@@ -83,7 +83,14 @@ it("shapes, slots and owners are frozen, because all groups must agree on them",
     "/alice/": "/+/+",
     alice: "+",
     "$SYS/1": undefined,
-    "hosts/10.0.0.1": undefined,
+    "$share/1": undefined,
+    "$exclusive/1": undefined,
+    "$key/1": undefined,
+    $alone1: undefined,
+    "$aws2/things/7/shadow": "$aws2/things/+/shadow",
+    "$aws2/things": "$aws2/+",
+    "hosts/10.0.0.1": "hosts/+",
+    "example.com/alice": "example.com/+",
     "devices/1/#": undefined,
     "devices/1/+": undefined,
     [`1/${"a/".repeat(127)}`]: `+/${"a/".repeat(127)}`,
@@ -100,6 +107,17 @@ it("shapes, slots and owners are frozen, because all groups must agree on them",
   expect(shapeHashOf("devices/17/state")).not.toBe(shapeHashOf("devices/17/commands"))
 })
 
+it.each([
+  ["spBv1.0/mill/NCMD/pump-7", "+.+/mill/NCMD/+"],
+  ["example.com/hosts/10.0.0.1", "example.com/hosts/+.+.+.+"],
+  ["a.b", "+.+"],
+  ["example.com/alice", undefined],
+  ["$aws/1.2", undefined],
+  ["devices/17", undefined]
+])("the spelling of %s is %s", (filter, spelling) => {
+  expect(spellingOf(filter, shapeOf(filter) as string)).toBe(spelling)
+})
+
 it("a subscription is sent to its owner, and to no other group", async () => {
   await withFleets()
   await watch(topicOwnedBy(4))
@@ -111,7 +129,9 @@ it("a subscription is sent to its owner, and to no other group", async () => {
   expect([learned.mock.calls, changes.filter((filter) => filter === topic)]).toEqual([[], [topic]])
 })
 
-it.each(["users/NAME/inbox", "NAME"])("the filter %s gets an owner although it has no id", async (pattern) => {
+const patterns = ["users/NAME/inbox", "NAME", "spBv1.0/mill/NCMD/NAME7", "example.com/NAME", "$aws/things/NAME7/shadow"]
+
+it.each(patterns)("the filter %s gets an owner", async (pattern) => {
   const [other, own, ...rest] = Array.from("abcdefghijkl", (name) => pattern.replace("NAME", name))
   for (const filter of rest) await subscribe(2, filter)
   const learned = vi.spyOn(PeerTable.prototype, "set")
@@ -119,6 +139,45 @@ it.each(["users/NAME/inbox", "NAME"])("the filter %s gets an owner although it h
   await cluster.send(1, own, "arrives")
   await watch(other)
   expect([learned.mock.calls, subscriber.received, receiverCount(own)]).toEqual([[], ["arrives"], 1])
+})
+
+/** Node 2 gets a cover for the hosts 10.0.0.1 to 10.0.0.12, and has the last of them only under it. */
+const withHosts = async (isDurable = false) => {
+  const hosts = cluster.subscriber(2, "hosts", isDurable)
+  for (let at = 1; at <= 12; at++) hosts.subscribe(`hosts/10.0.0.${at}/load`)
+  await cluster.routed(2)
+  return hosts
+}
+const coveredTopicsOf = (plainTopic: string) => cluster.space(1).peers?.coveredTopicsOf(plainTopic)
+
+it("a routing key leads to a covered filter with a dot, until the owner has denied that filter", async () => {
+  await withHosts()
+  const keys = ["hosts/10/0/0/12/load", "hosts/10/0/0/99/load", "hosts/a/b/c/d/load", "hosts/10/0/load"]
+  expect(keys.map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], ["hosts/10.0.0.99/load"], [], []])
+  await watch("hosts/10.0.0.99/load")
+  expect(keys.map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], [], [], []])
+  expect(cluster.space(1).peers?.keyFilters.flatMap((one) => one.dottedFiltersOf(keys[1]))).toEqual([])
+  await subscribe(2, "hosts/10.0.0.99/load")
+  expect(coveredTopicsOf(keys[1])).toEqual(["hosts/10.0.0.99/load"])
+})
+
+it("a routing key leads to a covered filter with a dot, although a wildcard hides the cover", async () => {
+  await withHosts()
+  await subscribe(2, "hosts/+/load")
+  expect(coveredTopicsOf("hosts/10/0/0/12/load")).toEqual(["hosts/10.0.0.12/load"])
+})
+
+it("a routing key leads to a persistent filter with a dot while its group is offline, also after a restart", async () => {
+  await withHosts(true)
+  await cluster.stop(2)
+  cluster.say(2, 1)
+  await cluster.send(1, "hosts/10.0.0.12/load", "kept")
+  expect(coveredTopicsOf("hosts/10/0/0/12/load")).toEqual(["hosts/10.0.0.12/load"])
+  const { store } = cluster.space(1).peers as TenantPeers
+  await eventually(() => expect(store.storedFilters.of(2).has("#")).toBe(false))
+  await cluster.stop(1)
+  await cluster.start(1)
+  expect(["hosts/10/0/0/12/load", "hosts/a/b/c/d/load"].map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], []])
 })
 
 it("filters that come and go one at a time get owners, and their cover ends when they stop", async () => {

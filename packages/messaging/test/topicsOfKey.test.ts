@@ -49,3 +49,10 @@ it("reaches a filter that comes after many others with one spelling", () => {
   const topics = topicsOfKey("a/b/c/d/e/f/g/h/i", [treeOf(many), treeOf(["a/b.c/#"])], () => true)
   expect(topics).toEqual(["a.b/c/d/e/f/g/h/i", "a/b.c/d/e/f/g/h/i"])
 })
+
+it("puts the topics of covers last, and only those to which the publisher has a right", () => {
+  const covered = ["a.b/c", "a/b.c"]
+  expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => true, covered)).toEqual(["a/b/c", ...covered])
+  expect(topicsOfKey("a/b/c", [treeOf(["a/b.c"])], () => true, covered)).toEqual(["a/b.c", "a.b/c"])
+  expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => false, covered)).toBeUndefined()
+})

@@ -78,10 +78,12 @@ class Joined implements SharedTopics {
     isFull: () => this.space.isBroadcastQueueFull,
     lacksSubscribers: (routingKey: string): boolean => {
       const { space } = this
+      const { peers } = space
       const isRebuilding = hasStandIn(space)
-      const topic = isRebuilding || space.peers?.mayHaveCovers === true ? this.rewritten(topicOfKey(routingKey)) : undefined
+      const topic = isRebuilding || peers?.mayHaveCovers === true ? this.rewritten(topicOfKey(routingKey)) : undefined
       if (topic === undefined) return false
-      if (space.peers?.awaitsOwner(topic) === true) return true
+      if (peers?.awaitsOwner(topic) === true) return true
+      if (peers?.coveredTopicsOf(topic).some((covered) => peers.awaitsOwner(covered)) === true) return true
       return isRebuilding && reachesOnlyStandIns(space, topic, this) && !this.hasDottedFilter(topic)
     },
     takeCongested: () => this.space.streams.takeCongested(self)
@@ -136,12 +138,13 @@ class Joined implements SharedTopics {
       return 1
     }
     // A client that is denied `secret/#` could otherwise read its messages by subscribing to `secret.plans/#`.
+    const covered = this.space.peers?.coveredTopicsOf(shared.topic)
     const mayRespell =
-      this.hasDottedFilter(shared.topic) &&
+      ((covered?.length ?? 0) > 0 || this.hasDottedFilter(shared.topic)) &&
       shared.topic === topicOfKey(message.routingKey) &&
       (this.anybody === undefined || !deniesTopic(this.anybody, "subscribe", shared.topic))
     const topics = mayRespell
-      ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic) !== false)
+      ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic) !== false, covered)
       : undefined
     if (topics === undefined) return this.publish(shared, waits ? publisher : undefined)
     const all = waits ? new Gathering(topics.length, publisher, 0) : undefined

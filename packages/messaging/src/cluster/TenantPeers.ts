@@ -14,6 +14,7 @@ import {
   type TableListener
 } from "./core/PeerTable.js"
 import type { Route } from "../routing/core/Route.js"
+import { spelledAs } from "../routing/core/topicsOfKey.js"
 import { isNodeFigure, keyPrefix } from "../topics/core/TopicFilter.js"
 import type { KeyFilters } from "../topics/core/KeyFilterTree.js"
 import type { Message } from "../messages/Message.js"
@@ -248,6 +249,13 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return this.table.mayHaveCovers
   }
 
+  coveredTopicsOf(plainTopic: string): ReadonlyArray<string> {
+    const [online, offline] = [this.table.spellingsOf(plainTopic), this.offline.table.spellingsOf(plainTopic)]
+    if (online.length + offline.length === 0) return online
+    const words = plainTopic.split("/")
+    return [...online, ...offline].map((spelling) => spelledAs(spelling, words)).filter((topic) => this.mayBeCovered(topic))
+  }
+
   awaitsOwner(topic: string): boolean {
     const shape = shapeOf(topic)
     if (shape === undefined || this.coversOf(shape).length === 0) return false
@@ -376,6 +384,14 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const isMatched = ({ source }: Interest) => matches.some(({ forwarder }) => forwarder.group.groupId === source.groupId)
     for (const cover of covers) if (omits?.(cover.source) !== true || isMatched(cover)) visit(cover)
     return omits === undefined
+  }
+
+  private mayBeCovered(topic: string): boolean {
+    const shape = shapeOf(topic)
+    if (shape === undefined) return false
+    let isCovered = this.table.hasAsFilter(shape, this.groupId) || this.offline.table.hasAsFilter(shape, this.groupId)
+    this.matchCovers(topic, [], () => (isCovered = true))
+    return isCovered
   }
 
   private route(topic: string, own: Route["groups"]): PeerRoute | undefined {

@@ -120,10 +120,24 @@ export class PeerTable {
     const isWanted = (filter: string): boolean =>
       listOf(this.filters.get(filter)).some((one) => one.source.groupId !== groupId && kindsOf(one) !== 0)
     const plain: KeyFilters = {
-      dottedFiltersOf: (topic) => this.filters.dottedFiltersOf(topic),
+      dottedFiltersOf: (topic) => {
+        const filters = this.filters.dottedFiltersOf(topic)
+        return filters.length === 0 ? filters : filters.filter((filter) => !this.isSpelling(filter))
+      },
       filtersOf: (topic) => this.filters.filtersOf(topic).filter(isWanted)
     }
     return [plain, this.sharedByFilter]
+  }
+
+  /** The spellings of covers that match a routing key. `plainTopic` is the key with a slash for each dot. */
+  spellingsOf(plainTopic: string): ReadonlyArray<string> {
+    const filters = this.filters.dottedFiltersOf(plainTopic)
+    return filters.length === 0 ? filters : filters.filter((filter) => this.isSpelling(filter))
+  }
+
+  /** Whether another group than `groupId` has reported the shape as an ordinary filter, which hides a cover of that group. */
+  hasAsFilter(shape: string, groupId: number): boolean {
+    return listOf(this.filters.get(shape)).some((one) => one.source.groupId !== groupId && !isCover(one) && kindsOf(one) !== 0)
   }
 
   matchShared(topic: string, visit: (shared: SharedInterest) => void): void {
@@ -159,6 +173,11 @@ export class PeerTable {
       if (kept.length < all.length) this.put(filter, kept)
       yield
     }
+  }
+
+  /** The stored filters of an offline group have lost their kinds, but no subscription can contain `+.+`. */
+  private isSpelling(dottedFilter: string): boolean {
+    return dottedFilter.includes("+.+") || listOf(this.filters.get(dottedFilter)).every(isCover)
   }
 
   private put(text: string, interests: ReadonlyArray<Interest>): void {

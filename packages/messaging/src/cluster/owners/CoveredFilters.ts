@@ -2,6 +2,7 @@
  * Divides a tenant's subscriptions in this shard group into those that all groups learn, and exact filters that only their owners learn.
  *
  * Invariant: every subscription counts in `OwnRoutes`, either under its own filter or under its shape, which is then its *cover*.
+ * A covered filter also counts under its spelling, if it has one, so that AMQP publishers can find its topic.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Time } from "@effectmq/runtime/clock/Time"
@@ -9,7 +10,7 @@ import type { RouteWatcher } from "../../routing/core/RouteTable.js"
 import type { OwnRoutes, ToldGroup } from "../core/OwnRoutes.js"
 import { FrequentShapes } from "./FrequentShapes.js"
 import { slotOf } from "./OwnerLayout.js"
-import { shapeOf } from "./shapeOf.js"
+import { shapeOf, spellingOf } from "./shapeOf.js"
 
 /** The first subscriptions of a shape are announced to all groups. So few cost less than the questions of their publishers would. */
 export const announcedPerShapeMax = 8
@@ -63,7 +64,9 @@ export class CoveredFilters implements RouteWatcher {
     else this.countsByShape.set(shape, count)
     const slot = slotOf(filter)
     let covered = this.filtersBySlot.get(slot)?.get(filter)
+    const spelling = spellingOf(filter, shape)
     if (covered === undefined && by === 1 && this.host.hasOwners && !own.has(filter)) {
+      if (spelling !== undefined) this.frequent.note(spelling)
       if (this.frequent.note(shape) || count > announcedPerShapeMax) covered = this.add(filter, slot)
     }
     if (covered === undefined || covered.isAnnounced) own.subscribed(filter, isStored, by)
@@ -71,6 +74,7 @@ export class CoveredFilters implements RouteWatcher {
     if (isStored) covered.stored += by
     else covered.live += by
     own.covered(shape, isStored, by)
+    if (spelling !== undefined) own.covered(spelling, isStored, by)
     if (covered.isRegistered === hasSubscribers(covered)) return
     this.changed.add(covered)
     this.host.mark(this, by === 1)

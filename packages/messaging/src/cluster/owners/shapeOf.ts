@@ -1,6 +1,7 @@
 /**
  * The shape of a topic or exact filter has `+` for each level that looks like an id: `devices/17/commands` has `devices/+/commands`.
  * Without such a level, any level after the first may be a name: `users/alice/inbox` has `users/+/+`, and `alice` has `+`.
+ * A first level that begins with `$` always stays, because no wildcard matches it [MQTT-4.7.2-1].
  *
  * Subscribers, owners and watchers must agree on shapes, so these rules are a part of the stream `filters/1`.
  */
@@ -11,8 +12,8 @@ const topicLengthMax = 256
 const idLengthMin = 16
 const [zero, nine, slash] = [0x30, 0x39, 0x2f]
 
-/** A routing key can reach a filter with a dot under several spellings, so every publisher must know such a filter. */
-const withoutShape = /^\$|[.+#]/
+/** These are filters with a wildcard, filters that routes give a meaning of their own, and those that have no level to replace. */
+const withoutShape = /[+#]|^\$(?:(?:SYS|share|exclusive|key)\/|[^/]*$)/
 
 const levelEnd = (topic: string, start: number): number => {
   const end = topic.indexOf("/", start)
@@ -31,13 +32,26 @@ export const shapeOf = (topic: string): string | undefined => {
   if (topic.length > topicLengthMax || withoutShape.test(topic)) return undefined
   let shape = ""
   let copiedUpTo = 0
-  for (let start = 0, end = 0; start <= topic.length; start = end + 1) {
+  const firstStart = topic.startsWith("$") ? levelEnd(topic, 0) + 1 : 0
+  for (let start = firstStart, end = 0; start <= topic.length; start = end + 1) {
     end = levelEnd(topic, start)
     if (!isId(topic, start, end)) continue
     shape += `${topic.slice(copiedUpTo, start)}+`
     copiedUpTo = end
   }
   return copiedUpTo === 0 ? withoutNames(topic) : shape + topic.slice(copiedUpTo)
+}
+
+/**
+ * The spelling of a shape says how a routing key becomes one of its topics: `hosts/10.0.0.1/load` has `hosts/+.+.+.+/load`.
+ * Returns undefined if the shape says that already, or if no routing key leads to the filter.
+ */
+export const spellingOf = (filter: string, shape: string): string | undefined => {
+  if (!filter.includes(".") || filter.startsWith("$")) return undefined
+  const levels = filter.split("/")
+  const spelled = (level: string, at: number) => (level === "+" ? (levels[at] as string).split(".").fill("+").join(".") : level)
+  const spelling = shape.split("/").map(spelled).join("/")
+  return spelling === shape ? undefined : spelling
 }
 
 /** The same for all topics that differ only in their ids. It allocates nothing. */

@@ -12,15 +12,14 @@ import { matchesFilter } from "../../topics/core/TopicFilter.js"
 const topicsMax = 64
 
 /** Joins the words as the filter's levels do. */
-const spelledAs = (filter: string, words: ReadonlyArray<string>): string => {
+export const spelledAs = (filter: string, words: ReadonlyArray<string>): string => {
   let at = 0
   const levelsOf = (level: string): ReadonlyArray<string> =>
     level === "#" ? words.slice(at) : [words.slice(at, (at += level.split(".").length)).join(".")]
   return filter.split("/").flatMap(levelsOf).join("/")
 }
 
-/** `plainTopic` is the key with a slash for each dot. Returns undefined if that is the only topic. */
-export const topicsOfKey = (
+const topicsOfFilters = (
   plainTopic: string,
   trees: ReadonlyArray<KeyFilters>,
   mayPublish: (topic: string) => boolean
@@ -41,4 +40,19 @@ export const topicsOfKey = (
   const plainFilters = trees.flatMap((tree) => tree.filtersOf(plainTopic))
   if (plainFilters.length === 0) return topics
   return plainFilters.every(isReached) ? [...topics, plainTopic] : [plainTopic, ...topics]
+}
+
+/**
+ * `plainTopic` is the key with a slash for each dot. Returns undefined if that is the only topic.
+ * `coveredTopics` may be exact filters in other shard groups. They come last, so that they never change the topic that a wider filter gets.
+ */
+export const topicsOfKey = (
+  plainTopic: string,
+  trees: ReadonlyArray<KeyFilters>,
+  mayPublish: (topic: string) => boolean,
+  coveredTopics: ReadonlyArray<string> = []
+): ReadonlyArray<string> | undefined => {
+  const topics = topicsOfFilters(plainTopic, trees, mayPublish)
+  const allowed = coveredTopics.filter(mayPublish).slice(0, topicsMax)
+  return allowed.length === 0 ? topics : [...new Set([...(topics ?? [plainTopic]), ...allowed])]
 }
