@@ -8,6 +8,7 @@ import type { RemoteMembers } from "./subscribers/RemoteMembers.js"
 import type { Message } from "./messages/Message.js"
 import type { Acknowledger, PendingPublish } from "./routing/Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
+import type { CoveredTopics } from "./routing/core/topicsOfKey.js"
 import type { KeyFilters } from "./topics/core/KeyFilterTree.js"
 import type { LogEntry } from "./subscribers/Subscriber.js"
 
@@ -90,8 +91,8 @@ export interface SpacePeers {
   hasRealMatch(topic: string, standInFilter: string): boolean
   /** Whether other groups may have exact filters that this one knows only by their shape. */
   readonly mayHaveCovers: boolean
-  /** The topics with a dot that have this routing key, and that may be such filters. `plainTopic` is the key with a slash for each dot. */
-  coveredTopicsOf(plainTopic: string): ReadonlyArray<string>
+  /** The exact filters with a dot that a routing key may reach under the covers of other groups. `plainTopic` is the key with a slash for each dot. */
+  coveredTopicsOf(plainTopic: string): CoveredTopics | undefined
   /** Whether a publisher that needs the exact number of receivers should wait, because the topic's owner is being asked for them. */
   awaitsOwner(topic: string): boolean
   /** A client of this group has it, or has it no more. */

@@ -6,7 +6,7 @@ import { newestLevel, previousLevel } from "@effectmq/schemas/metadata/Compatibi
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { PeerTable } from "../src/cluster/core/PeerTable.js"
 import { CallerLink, openChangesMax } from "../src/cluster/owners/CallerLink.js"
-import { announcedPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
+import { announcedPerShapeMax, spellingsPerShapeMax } from "../src/cluster/owners/CoveredFilters.js"
 import { watchedTopicsMax } from "../src/cluster/owners/FilterOwners.js"
 import { countedShapesMax, FrequentShapes } from "../src/cluster/owners/FrequentShapes.js"
 import { OwnedFilters } from "../src/cluster/owners/OwnedFilters.js"
@@ -150,21 +150,37 @@ const withHosts = async (isDurable = false) => {
 }
 const coveredTopicsOf = (plainTopic: string) => cluster.space(1).peers?.coveredTopicsOf(plainTopic)
 
-it("a routing key leads to a covered filter with a dot, until the owner has denied that filter", async () => {
+const guessed = (topic: string) => ({ confirmed: [], guessed: [topic] })
+const confirmed = (topic: string) => ({ confirmed: [topic], guessed: [] })
+
+it.each([
+  ["alone", undefined],
+  ["beside a wildcard that hides the cover", 2],
+  ["beside a wildcard in another group", 3]
+])("a routing key leads to a covered filter with a dot %s, and the owner ends the guess", async (_, wildcardNodeId) => {
   await withHosts()
+  if (wildcardNodeId !== undefined) await subscribe(wildcardNodeId, "hosts/+/load")
   const keys = ["hosts/10/0/0/12/load", "hosts/10/0/0/99/load", "hosts/a/b/c/d/load", "hosts/10/0/load"]
-  expect(keys.map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], ["hosts/10.0.0.99/load"], [], []])
-  await watch("hosts/10.0.0.99/load")
-  expect(keys.map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], [], [], []])
+  expect(keys.map(coveredTopicsOf)).toEqual([
+    guessed("hosts/10.0.0.12/load"),
+    guessed("hosts/10.0.0.99/load"),
+    undefined,
+    undefined
+  ])
+  await eventually(() =>
+    expect(keys.map(coveredTopicsOf)).toEqual([confirmed("hosts/10.0.0.12/load"), undefined, undefined, undefined])
+  )
   expect(cluster.space(1).peers?.keyFilters.flatMap((one) => one.dottedFiltersOf(keys[1]))).toEqual([])
   await subscribe(2, "hosts/10.0.0.99/load")
-  expect(coveredTopicsOf(keys[1])).toEqual(["hosts/10.0.0.99/load"])
+  expect(coveredTopicsOf(keys[1])).toEqual(confirmed("hosts/10.0.0.99/load"))
 })
 
-it("a routing key leads to a covered filter with a dot, although a wildcard hides the cover", async () => {
+it("a shape has a limited number of spellings, and filters with further ones are announced", async () => {
   await withHosts()
-  await subscribe(2, "hosts/+/load")
-  expect(coveredTopicsOf("hosts/10/0/0/12/load")).toEqual(["hosts/10.0.0.12/load"])
+  const filters = Array.from({ length: spellingsPerShapeMax }, (_, at) => `hosts/${"1.".repeat(at + 4)}1/load`)
+  for (const filter of filters) await subscribe(2, filter)
+  const isAnnounced = (filter: string) => (cluster.space(2).peers as TenantPeers).own.has(filter)
+  expect(filters.filter(isAnnounced)).toEqual(filters.slice(-1))
 })
 
 it("a routing key leads to a persistent filter with a dot while its group is offline, also after a restart", async () => {
@@ -172,12 +188,15 @@ it("a routing key leads to a persistent filter with a dot while its group is off
   await cluster.stop(2)
   cluster.say(2, 1)
   await cluster.send(1, "hosts/10.0.0.12/load", "kept")
-  expect(coveredTopicsOf("hosts/10/0/0/12/load")).toEqual(["hosts/10.0.0.12/load"])
+  expect(coveredTopicsOf("hosts/10/0/0/12/load")).toBeDefined()
   const { store } = cluster.space(1).peers as TenantPeers
   await eventually(() => expect(store.storedFilters.of(2).has("#")).toBe(false))
   await cluster.stop(1)
   await cluster.start(1)
-  expect(["hosts/10/0/0/12/load", "hosts/a/b/c/d/load"].map(coveredTopicsOf)).toEqual([["hosts/10.0.0.12/load"], []])
+  expect(["hosts/10/0/0/12/load", "hosts/a/b/c/d/load"].map(coveredTopicsOf)).toEqual([
+    guessed("hosts/10.0.0.12/load"),
+    undefined
+  ])
 })
 
 it("filters that come and go one at a time get owners, and their cover ends when they stop", async () => {

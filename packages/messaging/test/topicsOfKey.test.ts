@@ -50,9 +50,13 @@ it("reaches a filter that comes after many others with one spelling", () => {
   expect(topics).toEqual(["a.b/c/d/e/f/g/h/i", "a/b.c/d/e/f/g/h/i"])
 })
 
-it("puts the topics of covers last, and only those to which the publisher has a right", () => {
-  const covered = ["a.b/c", "a/b.c"]
-  expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => true, covered)).toEqual(["a/b/c", ...covered])
+it("treats a confirmed topic of a cover as a filter", () => {
+  expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => true, { confirmed: ["a.b/c"], guessed: [] })).toEqual(["a.b/c", "a/b/c"])
+})
+
+it("puts the guessed topics of covers last, and only those to which the publisher has a right", () => {
+  const covered = { confirmed: [], guessed: ["a.b/c", "a/b.c"] }
+  expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => true, covered)).toEqual(["a/b/c", ...covered.guessed])
   expect(topicsOfKey("a/b/c", [treeOf(["a/b.c"])], () => true, covered)).toEqual(["a/b.c", "a.b/c"])
   expect(topicsOfKey("a/b/c", [treeOf(["#"])], () => false, covered)).toBeUndefined()
 })

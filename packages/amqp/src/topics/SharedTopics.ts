@@ -83,7 +83,7 @@ class Joined implements SharedTopics {
       const topic = isRebuilding || peers?.mayHaveCovers === true ? this.rewritten(topicOfKey(routingKey)) : undefined
       if (topic === undefined) return false
       if (peers?.awaitsOwner(topic) === true) return true
-      if (peers?.coveredTopicsOf(topic).some((covered) => peers.awaitsOwner(covered)) === true) return true
+      if (peers?.coveredTopicsOf(topic)?.guessed.some((guess) => peers.awaitsOwner(guess)) === true) return true
       return isRebuilding && reachesOnlyStandIns(space, topic, this) && !this.hasDottedFilter(topic)
     },
     takeCongested: () => this.space.streams.takeCongested(self)
@@ -137,10 +137,10 @@ class Joined implements SharedTopics {
       this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
       return 1
     }
-    // A client that is denied `secret/#` could otherwise read its messages by subscribing to `secret.plans/#`.
     const covered = this.space.peers?.coveredTopicsOf(shared.topic)
+    // A client that is denied `secret/#` could otherwise read its messages by subscribing to `secret.plans/#`.
     const mayRespell =
-      ((covered?.length ?? 0) > 0 || this.hasDottedFilter(shared.topic)) &&
+      (covered !== undefined || this.hasDottedFilter(shared.topic)) &&
       shared.topic === topicOfKey(message.routingKey) &&
       (this.anybody === undefined || !deniesTopic(this.anybody, "subscribe", shared.topic))
     const topics = mayRespell

@@ -14,7 +14,7 @@ import {
   type TableListener
 } from "./core/PeerTable.js"
 import type { Route } from "../routing/core/Route.js"
-import { spelledAs } from "../routing/core/topicsOfKey.js"
+import type { CoveredTopics } from "../routing/core/topicsOfKey.js"
 import { isNodeFigure, keyPrefix } from "../topics/core/TopicFilter.js"
 import type { KeyFilters } from "../topics/core/KeyFilterTree.js"
 import type { Message } from "../messages/Message.js"
@@ -27,6 +27,7 @@ import type { RemovalBudget, RemovalNeed } from "../retained/Removals.js"
 import { Forwarder } from "./forwarding/Forwarder.js"
 import { LogName } from "./forwarding/LogName.js"
 import { CoveredFilters } from "./owners/CoveredFilters.js"
+import { CoverSpellings } from "./owners/CoverSpellings.js"
 import type { FilterOwners } from "./owners/FilterOwners.js"
 import { shapeOf } from "./owners/shapeOf.js"
 import { OfflineFilters } from "./routes/OfflineFilters.js"
@@ -71,6 +72,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly keyFilters: ReadonlyArray<KeyFilters>
   readonly groupId: number
   private readonly offline: OfflineFilters
+  private readonly spellings: CoverSpellings
   private readonly sharedPeers: SharedPeers
   private readonly forwarders = new Map<number, Forwarder>()
   private readonly turnsBySubscription = new WeakMap<SharedInterest, Turns>()
@@ -101,6 +103,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.lastEvents = new LastEvents(space, keeperOf, markWills)
     this.offline = new OfflineFilters(space, store, table, peers.barrier, () => this.sharedPeers?.changed())
     this.keyFilters = [table, this.offline.table].flatMap((one) => one.keyFiltersBeside(this.groupId))
+    this.spellings = new CoverSpellings(space.tenant, [table, this.offline.table], this.forwarders, peers.owners)
     this.sharedPeers = new SharedPeers({
       groupId: this.groupId,
       forwarders: this.forwarders,
@@ -249,11 +252,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return this.table.mayHaveCovers
   }
 
-  coveredTopicsOf(plainTopic: string): ReadonlyArray<string> {
-    const [online, offline] = [this.table.spellingsOf(plainTopic), this.offline.table.spellingsOf(plainTopic)]
-    if (online.length + offline.length === 0) return online
-    const words = plainTopic.split("/")
-    return [...online, ...offline].map((spelling) => spelledAs(spelling, words)).filter((topic) => this.mayBeCovered(topic))
+  coveredTopicsOf(plainTopic: string): CoveredTopics | undefined {
+    return this.spellings.topicsOf(plainTopic)
   }
 
   awaitsOwner(topic: string): boolean {
@@ -384,14 +384,6 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const isMatched = ({ source }: Interest) => matches.some(({ forwarder }) => forwarder.group.groupId === source.groupId)
     for (const cover of covers) if (omits?.(cover.source) !== true || isMatched(cover)) visit(cover)
     return omits === undefined
-  }
-
-  private mayBeCovered(topic: string): boolean {
-    const shape = shapeOf(topic)
-    if (shape === undefined) return false
-    let isCovered = this.table.hasAsFilter(shape, this.groupId) || this.offline.table.hasAsFilter(shape, this.groupId)
-    this.matchCovers(topic, [], () => (isCovered = true))
-    return isCovered
   }
 
   private route(topic: string, own: Route["groups"]): PeerRoute | undefined {

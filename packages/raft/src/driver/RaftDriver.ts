@@ -266,7 +266,10 @@ export class RaftDriver {
   /** No tick passes while a turn waits for the store, so reads would otherwise wait for as long as the disk hangs. */
   private withReadDeadline(work: Effect.Effect<void, RaftStoreError>): Effect.Effect<void, RaftStoreError> {
     return Effect.suspend(() => {
-      const timer = setInterval(() => this.reads.failAll(stalledError()), 2 * this.parts.options.readTimeoutMs)
+      let periods = 0
+      // One period can be a pause of the process, after which the store's answer is about to be read.
+      const expire = () => ++periods > 1 && this.reads.failAll(stalledError())
+      const timer = setInterval(expire, this.parts.options.readTimeoutMs)
       return Effect.ensuring(
         work,
         Effect.sync(() => clearInterval(timer))
@@ -474,7 +477,7 @@ export class RaftDriver {
 }
 
 const stalledError = () =>
-  new RaftUnavailable({ reason: "stalled", message: "this node is waiting for the disk that holds its metadata" })
+  new RaftUnavailable({ reason: "stalled", message: "this node has been waiting for the store of its metadata for too long" })
 
 const noSpaceError = (why: string) => new RaftUnavailable({ reason: "full", message: why })
 

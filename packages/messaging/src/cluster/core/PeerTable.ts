@@ -135,9 +135,9 @@ export class PeerTable {
     return filters.length === 0 ? filters : filters.filter((filter) => this.isSpelling(filter))
   }
 
-  /** Whether another group than `groupId` has reported the shape as an ordinary filter, which hides a cover of that group. */
-  hasAsFilter(shape: string, groupId: number): boolean {
-    return listOf(this.filters.get(shape)).some((one) => one.source.groupId !== groupId && !isCover(one) && kindsOf(one) !== 0)
+  /** The reports that contain the filter, and have subscribers for it now. */
+  sourcesOf(filter: string): ReadonlyArray<RouteSource> {
+    return listOf(this.filters.get(filter)).flatMap((one) => (kindsOf(one) === 0 ? [] : one.source))
   }
 
   matchShared(topic: string, visit: (shared: SharedInterest) => void): void {
@@ -175,7 +175,7 @@ export class PeerTable {
     }
   }
 
-  /** The stored filters of an offline group have lost their kinds, but no subscription can contain `+.+`. */
+  /** Whether the filter is only a cover or its spelling. Stored filters are not marked as covers, but no subscription can contain `+.+`. */
   private isSpelling(dottedFilter: string): boolean {
     return dottedFilter.includes("+.+") || listOf(this.filters.get(dottedFilter)).every(isCover)
   }

@@ -15,6 +15,9 @@ import { shapeOf, spellingOf } from "./shapeOf.js"
 /** The first subscriptions of a shape are announced to all groups. So few cost less than the questions of their publishers would. */
 export const announcedPerShapeMax = 8
 
+/** Each spelling costs the AMQP publishers of all groups a look at their messages. Filters with further spellings are announced instead. */
+export const spellingsPerShapeMax = 8
+
 export interface CoveredFilter {
   readonly filter: string
   readonly slot: number
@@ -40,6 +43,8 @@ export class CoveredFilters implements RouteWatcher {
   /** By slot, so that the filters of one owner are found without a pass over all. */
   private readonly filtersBySlot = new Map<number, Map<string, CoveredFilter>>()
   private readonly countsByShape = new LargeMap<string, number>()
+  /** The number of covered subscriptions, by shape and spelling. */
+  private readonly spellingsByShape = new LargeMap<string, Map<string, number>>()
   private readonly changed = new Set<CoveredFilter>()
   private readonly frequent: FrequentShapes
 
@@ -65,7 +70,7 @@ export class CoveredFilters implements RouteWatcher {
     const slot = slotOf(filter)
     let covered = this.filtersBySlot.get(slot)?.get(filter)
     const spelling = spellingOf(filter, shape)
-    if (covered === undefined && by === 1 && this.host.hasOwners && !own.has(filter)) {
+    if (covered === undefined && by === 1 && this.host.hasOwners && !own.has(filter) && this.hasRoom(shape, spelling)) {
       if (spelling !== undefined) this.frequent.note(spelling)
       if (this.frequent.note(shape) || count > announcedPerShapeMax) covered = this.add(filter, slot)
     }
@@ -74,7 +79,7 @@ export class CoveredFilters implements RouteWatcher {
     if (isStored) covered.stored += by
     else covered.live += by
     own.covered(shape, isStored, by)
-    if (spelling !== undefined) own.covered(spelling, isStored, by)
+    if (spelling !== undefined) this.countSpelling(shape, spelling, isStored, by)
     if (covered.isRegistered === hasSubscribers(covered)) return
     this.changed.add(covered)
     this.host.mark(this, by === 1)
@@ -118,6 +123,22 @@ export class CoveredFilters implements RouteWatcher {
 
   stop(): void {
     this.frequent.stop()
+  }
+
+  private hasRoom(shape: string, spelling: string | undefined): boolean {
+    if (spelling === undefined) return true
+    const counts = this.spellingsByShape.get(shape)
+    return counts === undefined || counts.has(spelling) || counts.size < spellingsPerShapeMax
+  }
+
+  private countSpelling(shape: string, spelling: string, isStored: boolean, by: 1 | -1): void {
+    this.own.covered(spelling, isStored, by)
+    const counts = this.spellingsByShape.get(shape) ?? new Map<string, number>()
+    const count = (counts.get(spelling) ?? 0) + by
+    if (count === 0) counts.delete(spelling)
+    else counts.set(spelling, count)
+    if (counts.size === 0) this.spellingsByShape.delete(shape)
+    else this.spellingsByShape.set(shape, counts)
   }
 
   private add(filter: string, slot: number): CoveredFilter {

@@ -88,6 +88,11 @@ export class OwnerLink implements NodeLinkHandler {
     }
   }
 
+  /** Whether the owner has said that the group has the exact filter. */
+  lists(tenant: string, shape: string, topic: string, groupId: number): boolean {
+    return this.watchesByKey.get(shapeKeyOf(tenant, shape))?.has(groupId, topic) === true
+  }
+
   watchTopic(tenant: string, shape: string, topic: string): void {
     const key = shapeKeyOf(tenant, shape)
     if (!this.mayWatch(key)) return

@@ -8,6 +8,14 @@
 import type { KeyFilters } from "../../topics/core/KeyFilterTree.js"
 import { matchesFilter } from "../../topics/core/TopicFilter.js"
 
+/** Topics with a dot that other shard groups have announced only by their shape. */
+export interface CoveredTopics {
+  /** Their owners have said that they are exact filters. */
+  readonly confirmed: ReadonlyArray<string>
+  /** These may be exact filters, but their owners have not said so. */
+  readonly guessed: ReadonlyArray<string>
+}
+
 /** Bounds the copies that subscribers can cause of one message. */
 const topicsMax = 64
 
@@ -21,10 +29,10 @@ export const spelledAs = (filter: string, words: ReadonlyArray<string>): string 
 
 const topicsOfFilters = (
   plainTopic: string,
+  dotted: ReadonlySet<string>,
   trees: ReadonlyArray<KeyFilters>,
   mayPublish: (topic: string) => boolean
 ): ReadonlyArray<string> | undefined => {
-  const dotted = new Set(trees.flatMap((tree) => tree.dottedFiltersOf(plainTopic)))
   if (dotted.size === 0) return undefined
   const words = plainTopic.split("/")
   const topics: Array<string> = []
@@ -42,17 +50,16 @@ const topicsOfFilters = (
   return plainFilters.every(isReached) ? [...topics, plainTopic] : [plainTopic, ...topics]
 }
 
-/**
- * `plainTopic` is the key with a slash for each dot. Returns undefined if that is the only topic.
- * `coveredTopics` may be exact filters in other shard groups. They come last, so that they never change the topic that a wider filter gets.
- */
+/** `plainTopic` is the key with a slash for each dot. Returns undefined if that is the only topic. */
 export const topicsOfKey = (
   plainTopic: string,
   trees: ReadonlyArray<KeyFilters>,
   mayPublish: (topic: string) => boolean,
-  coveredTopics: ReadonlyArray<string> = []
+  { confirmed, guessed }: CoveredTopics = { confirmed: [], guessed: [] }
 ): ReadonlyArray<string> | undefined => {
-  const topics = topicsOfFilters(plainTopic, trees, mayPublish)
-  const allowed = coveredTopics.filter(mayPublish).slice(0, topicsMax)
-  return allowed.length === 0 ? topics : [...new Set([...(topics ?? [plainTopic]), ...allowed])]
+  const dotted = new Set([...trees.flatMap((tree) => tree.dottedFiltersOf(plainTopic)), ...confirmed])
+  const topics = topicsOfFilters(plainTopic, dotted, trees, mayPublish)
+  // A guess comes last, so that it does not change the topic that a wider filter gets.
+  const more = guessed.filter(mayPublish).slice(0, Math.max(0, topicsMax - (topics?.length ?? 0)))
+  return more.length === 0 ? topics : [...new Set([...(topics ?? [plainTopic]), ...more])]
 }
