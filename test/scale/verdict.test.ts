@@ -41,7 +41,7 @@ it("claims no win in the README if the ranges overlap", () => {
   expect(rowOf(named("small", 300), named("large", 150))).toBe("2 | 0 | 0 | 3.0x faster (small) | 1.5x faster (large)")
 })
 
-it.for(["mqtt", "kafka", "amqp", "replicas"])("the plot of %s shows the figures of its table", (section) => {
+it.for(["mqtt", "kafka", "amqp", "rocketmq", "replicas"])("the plot of %s shows the figures of its table", (section) => {
   expect(ratePlotOf(section)).toContain(">EffectMQ<")
   expect(readFileSync(plotFileOf(section), "utf8")).toBe(ratePlotOf(section))
 })

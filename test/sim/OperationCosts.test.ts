@@ -7,7 +7,14 @@ import { operationCosts } from "./OperationCosts.js"
 it("six nodes write at most 1.5 times the bytes of three for a connect, a subscription, a session's message and a retained publish", async () => {
   const three = await operationCosts(3, 360)
   const six = await operationCosts(6, 360)
-  for (const name of ["connect", "persistentConnect", "subscribe", "sessionMessage", "retainedPublish"] as const) {
+  for (const name of [
+    "connect",
+    "persistentConnect",
+    "subscribe",
+    "firstSessionMessage",
+    "sessionMessage",
+    "retainedPublish"
+  ] as const) {
     expect(three[name].bytes, name).toBeGreaterThan(20)
     expect(six[name].bytes, name).toBeLessThanOrEqual(1.5 * three[name].bytes)
   }

@@ -17,7 +17,7 @@ export interface Cost {
 }
 
 export type OperationCosts = Readonly<
-  Record<"connect" | "persistentConnect" | "subscribe" | "sessionMessage" | "retainedPublish", Cost>
+  Record<"connect" | "persistentConnect" | "subscribe" | "firstSessionMessage" | "sessionMessage" | "retainedPublish", Cost>
 >
 
 /**
@@ -27,6 +27,8 @@ export type OperationCosts = Readonly<
 const gapMs = 5.5
 /** Replicas apply an entry, and take their checkpoint, within this time. */
 const settleMs = 2_500
+/** A large cluster still has work from its start and from the clients' arrival, which must not count as idle traffic. */
+const setUpSettleMs = 12_500
 /** Every count takes this long. The periodic traffic of an idle cluster repeats after it. */
 const windowMs = 5_000
 const payload = "x".repeat(64)
@@ -108,22 +110,25 @@ const measureAll = async (run: Run, count: number, counted: () => Cost): Promise
     await world.sleep(endMs - world.nowMs)
     return { messages: counted().messages - before.messages, bytes: counted().bytes - before.bytes }
   }
-  await world.sleep(settleMs)
+  await world.sleep(setUpSettleMs)
   const idle = await inWindow(async () => {})
   const measure = async (operation: (index: number) => Promise<unknown>): Promise<Cost> => {
     const { messages, bytes } = await inWindow(() => paced(operation))
     return { messages: (messages - idle.messages) / count, bytes: (bytes - idle.bytes) / count }
   }
   const devices: Array<MqttConnection> = []
+  const sendToSession = async (index: number): Promise<void> => {
+    const session = sessions[index] as MqttConnection
+    await publish(publishers[index] as MqttConnection, `sessions/${index}`, false)
+    session.acknowledge(packetTypes.puback, (await session.next()).id)
+  }
   return {
     connect: await measure(async (index) => (devices[index] = await open(`device-${index}`, index))),
     persistentConnect: await measure((index) => open(`kept-${index}`, index, true)),
     subscribe: await measure((index) => subscribe(devices[index] as MqttConnection, `devices/${index}/commands`)),
-    sessionMessage: await measure(async (index) => {
-      const session = sessions[index] as MqttConnection
-      await publish(publishers[index] as MqttConnection, `sessions/${index}`, false)
-      session.acknowledge(packetTypes.puback, (await session.next()).id)
-    }),
+    // The first message to a topic goes to all groups with a cover, because the topic's owner has not answered yet.
+    firstSessionMessage: await measure(sendToSession),
+    sessionMessage: await measure(sendToSession),
     retainedPublish: await measure((index) => publish(publishers[index] as MqttConnection, `fleet/${index}/state`, true))
   }
 }

@@ -8,6 +8,7 @@ const labels = {
   persistentConnect: "persistent connect",
   subscribe: "clean subscribe",
   sessionMessage: "QoS 1 into a session on another node",
+  firstSessionMessage: "the same for a node's first message to the topic",
   retainedPublish: "retained publish, QoS 1"
 }
 

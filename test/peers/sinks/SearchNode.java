@@ -1,15 +1,19 @@
 import java.util.List;
 import java.util.Map;
+import org.opensearch.Version;
 import org.opensearch.common.settings.Settings;
 import org.opensearch.node.InternalSettingsPreparer;
 import org.opensearch.node.Node;
-import org.opensearch.plugins.Plugin;
-import org.opensearch.transport.Netty4Plugin;
+import org.opensearch.plugins.PluginInfo;
+import org.opensearch.transport.Netty4ModulePlugin;
 
 /** One OpenSearch node on loopback. The arguments are its home folder and its HTTP port. */
 public class SearchNode extends Node {
+  static final PluginInfo NETTY =
+      new PluginInfo("netty4", "HTTP and transport", "1", Version.CURRENT, "25", Netty4ModulePlugin.class.getName(), List.of(), false);
+
   SearchNode(Settings settings) {
-    super(InternalSettingsPreparer.prepareEnvironment(settings, Map.of(), null, () -> "peer"), List.<Class<? extends Plugin>>of(Netty4Plugin.class), true);
+    super(InternalSettingsPreparer.prepareEnvironment(settings, Map.of(), null, () -> "peer"), List.of(NETTY), true);
   }
 
   public static void main(String[] args) throws Exception {

@@ -1,7 +1,7 @@
 import java.io.*;
 import java.lang.reflect.InvocationTargetException;
 import java.util.*;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 /** Runs main classes one after the other in one JVM. A line in: class and arguments, by tabs. A line out: status and base64 of the output. */
 public class ToolShell {
