@@ -2,6 +2,7 @@
  * What one MQTT operation costs a simulated cluster: the messages between its nodes, and the bytes that they write to links and disks.
  *
  * Time is simulated, so the counts are the same on any machine. The idle traffic of an equally long time is subtracted.
+ * That traffic grows with the square of the nodes, and varies, so the counts of a cluster with far more than twelve nodes are mostly noise.
  */
 import { MqttConnection, packetTypes } from "../../packages/testing/src/clients/MqttConnection.js"
 import { ClientSocket } from "../../packages/testing/src/network/ClientSocket.js"
@@ -27,8 +28,6 @@ export type OperationCosts = Readonly<
 const gapMs = 5.5
 /** Replicas apply an entry, and take their checkpoint, within this time. */
 const settleMs = 2_500
-/** A large cluster still has work from its start and from the clients' arrival, which must not count as idle traffic. */
-const setUpSettleMs = 12_500
 /** Every count takes this long. The periodic traffic of an idle cluster repeats after it. */
 const windowMs = 5_000
 const payload = "x".repeat(64)
@@ -110,7 +109,7 @@ const measureAll = async (run: Run, count: number, counted: () => Cost): Promise
     await world.sleep(endMs - world.nowMs)
     return { messages: counted().messages - before.messages, bytes: counted().bytes - before.bytes }
   }
-  await world.sleep(setUpSettleMs)
+  await world.sleep(settleMs)
   const idle = await inWindow(async () => {})
   const measure = async (operation: (index: number) => Promise<unknown>): Promise<Cost> => {
     const { messages, bytes } = await inWindow(() => paced(operation))

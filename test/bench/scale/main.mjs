@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- scale [options]`: how the cost of one operation grows with the number of nodes. It needs Linux.
  *
- *   --sizes 1,3,6,9  numbers of nodes; capacities are relative to the first. The case `simulated` takes 3,9,25 unless sizes are given
+ *   --sizes 1,3,6,9  numbers of nodes; capacities are relative to the first. The case `simulated` takes 3,6,12 unless sizes are given
  *   --cases a,b      only these cases; --list names them
  *   --scale 0.5      multiplies the number of operations of every case
  *   --runs 9         repeats the measurements on new brokers, and reports the run with the median cost of each operation. The default is 1
@@ -143,7 +143,7 @@ export const benchScale = async ({ before, chosen: named, list, write, say, mach
     }
   }
   const [costs, earlierCosts, notes] = [medianRunsOf(current.costs), medianRunsOf(earlier.costs), current.notes]
-  const simulatedSizes = flags.sizes === undefined ? [3, 9, 25] : sizes.filter((size) => size > 1)
+  const simulatedSizes = flags.sizes === undefined ? [3, 6, 12] : sizes.filter((size) => size > 1)
   const simulated = chosen.includes("simulated") && !flags.processes ? await countSimulated(simulatedSizes, say) : []
   const lines = [
     ...report({ costs, earlierCosts, notes }, { sizes, noun: flags.processes ? "processes:" : "nodes:" }),
