@@ -127,8 +127,8 @@ const measureAll = async (run: Run, count: number, counted: () => Cost): Promise
     subscribe: await measure((index) => subscribe(devices[index] as MqttConnection, `devices/${index}/commands`)),
     // The first message to a topic goes to all groups with a cover, because the topic's owner has not answered yet.
     firstSessionMessage: await measure(sendToSession),
-    sessionMessage: await measure(sendToSession),
-    retainedPublish: await measure((index) => publish(publishers[index] as MqttConnection, `fleet/${index}/state`, true))
+    retainedPublish: await measure((index) => publish(publishers[index] as MqttConnection, `fleet/${index}/state`, true)),
+    sessionMessage: await measure(sendToSession)
   }
 }
 

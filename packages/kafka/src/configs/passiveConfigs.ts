@@ -25,6 +25,7 @@ const constant = (name: string, type: number, value: string, doc: string): Confi
 
 export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
   whole("compression.lz4.level", int, "9", 1, "Without effect: lz4 has one level here."),
+  constant("errors.deadletterqueue.group.enable", boolean, "false", "Share groups have no dead letter topics here."),
   whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files are deleted once they are no longer read."),
   setting(
     "follower.replication.throttled.replicas",
@@ -43,6 +44,7 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     "Without effect: there are no followers."
   ),
   whole("index.interval.bytes", int, "4096", 0, "Without effect: the index has its own steps."),
+  constant("max.decompressed.message.bytes", int, "2147483639", "The broker limits the decompressed size of a batch instead."),
   whole(
     "min.insync.replicas",
     int,
@@ -67,6 +69,8 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     "Without effect, as in Kafka 3: records are stored in the current format."
   ),
   truth("preallocate", "Without effect: log files are always preallocated."),
+  constant("remote.copy.lag.bytes", long, "-1", "A segment is copied to the tier once it is closed."),
+  constant("remote.copy.lag.ms", long, "0", "A segment is copied to the tier once it is closed."),
   constant("remote.log.copy.disable", boolean, "false", "Set remote.storage.enable to false to stop copying to the tier."),
   constant("remote.log.delete.on.disable", boolean, "false", "What is in the tier stays there until its retention is over."),
   whole("segment.index.bytes", int, "10485760", 4, "Without effect: an index is as large as its segment needs."),

@@ -9,7 +9,7 @@ import kafkajs from "kafkajs"
 import { afterAll, beforeAll, expect, it, onTestFailed, onTestFinished } from "vitest"
 import { ClusterProcesses } from "../../../support/ClusterProcesses.js"
 import { until } from "../../../support/Until.js"
-import { installed } from "../../installs.mjs"
+import { installed, pythonPath } from "../../installs.mjs"
 import type { PeerCommand } from "../../PeerProcess.js"
 import { beside, compile, java, readTopic, supervise } from "./Apps.js"
 
@@ -28,7 +28,7 @@ const commands = {
   streams: (words) => java(["Pipeline", ...words, "streams"], classes),
   java: (words) => java(["Pipeline", ...words, "consumer"], classes),
   "java-classic": (words) => java(["Pipeline", ...words, "classic"], classes),
-  librdkafka: (words) => other("python3", "pipeline.py", words),
+  librdkafka: (words) => other(pythonPath(), "pipeline.py", words),
   kafkajs: (words) => other(process.execPath, "pipeline.mjs", words)
 } satisfies Record<string, (words: ReadonlyArray<string>) => PeerCommand>
 
