@@ -157,6 +157,14 @@ it("logs in at Apache Kafka with SCRAM, renews its session, copies ACLs, and sto
     permissionType: 3
   }))
   await source.call("CreateAcls", 3, { creations })
+  // The copied ACLs close the topic and the group to this test's own client, which is a superuser only at the source.
+  await target.admin("PUT", "acl/rules/test", { who: { user: "$anonymous" }, filter: "#", effect: "allow", action: "all" })
+  await target.admin("PUT", "acl/rules/groups", {
+    who: { user: "$anonymous" },
+    filter: "$groups/#",
+    effect: "allow",
+    action: "all"
+  })
 
   const url = `kafka://copier:secret@127.0.0.1:${saslPort}`
   const created = await target.process.command(
@@ -173,7 +181,7 @@ it("logs in at Apache Kafka with SCRAM, renews its session, copies ACLs, and sto
   expect(created).toMatchObject({ code: 0, stderr: "" })
   await expectEqualLogs(source, target, "orders")
   await until(async () => (await target.committed("billing", "orders", 0)).committedOffset === 1, "the offset is copied")
-  await until(async () => (await target.admin("GET", "acl")).rules.length === grants.length, "the ACLs are copied")
+  await until(async () => (await target.admin("GET", "acl")).rules.length === grants.length + 2, "the ACLs are copied")
   await source.call("IncrementalAlterConfigs", 1, {
     resources: [{ resourceType: 2, resourceName: "orders", configs: [{ name: "retention.ms", value: "86400000" }] }]
   })
