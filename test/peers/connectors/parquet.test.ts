@@ -79,7 +79,7 @@ it("writes each committed record exactly once", async () => {
   const total = rounds * perRound + 2
   for (const name of Object.keys(targets)) {
     const query = `SELECT count(*), count(DISTINCT _value), max(_value::int) FROM '${name}/**/*.parquet'`
-    expect(await python(`import duckdb; print(duckdb.sql("${query}").fetchone())`, broker.dataDir)).toBe(
+    expect(await python(`import duckdb; print(duckdb.sql("${query}").fetchall()[0])`, broker.dataDir)).toBe(
       `(${total}, ${total}, ${total - 1})`
     )
   }

@@ -165,6 +165,9 @@ it("takes every topic config of Kafka 3, and shows the same ones as set", async 
 const otherDefaults = /^((log\.)?(segment\.bytes|message\.timestamp\.after\.max\.ms)|fetch\.max\.bytes|group\.max\.size)$/
 /** These describe the node and its listeners. */
 const ofNode = /listener|^(broker\.id|node\.id|process\.roles|sasl\..*|effectmq\..*)$/
+/** Kafka 3 does not have these. The differential test compares them with Kafka 4. */
+const ofKafka4 =
+  /^((log\.)?remote\.copy\.lag\.(bytes|ms)|max\.decompressed\.message\.bytes|errors\.deadletterqueue\.group\.enable)$/
 
 it("gives the configs of topics and brokers the values, types, sources and synonyms of Kafka", async () => {
   const compare = async (resourceType: number, resourceName: string) => {
@@ -172,7 +175,7 @@ it("gives the configs of topics and brokers the values, types, sources and synon
       const resources = [{ resourceType, resourceName, configurationKeys: null }]
       return (await site.call("DescribeConfigs", 4, { resources, includeSynonyms: true })).results[0].configs
     }
-    const names = (await describe(ours)).map(({ name }) => name).filter((name) => !ofNode.test(name))
+    const names = (await describe(ours)).map(({ name }) => name).filter((name) => !ofNode.test(name) && !ofKafka4.test(name))
     const lineOf = ({ configSource, configType, name, synonyms, value }: Fields) => {
       const shown = (text: string) => (otherDefaults.test(name) ? "" : text)
       return `${name}=${shown(value)} type ${configType} from ${configSource} ${synonyms.map((one: Fields) => `${one.source}:${one.name}=${shown(one.value)}`)}`
@@ -220,6 +223,8 @@ it("moves from Kafka only with consent to open rights, and back with the groups'
   await kafka.call("CreateAcls", 1, {
     creations: [{ resourceType: 2, resourceName: "orders", principal: "User:reader", host: "*", operation: 3, permissionType: 3 }]
   })
+  // The copied ACL closes the topic to this test's own client, which has no name.
+  await ours.admin("PUT", "acl/rules/test", { who: { user: "$anonymous" }, filter: "orders", effect: "allow", action: "all" })
   const login = [
     `kafka://:${token}@127.0.0.1:${tokenPort}`,
     "--mechanism",

@@ -27,8 +27,8 @@ const reported = (store) => {
   }
 }
 const adapter = "container" in storeOptions ? AzureObjectStore : S3ObjectStore
-const store = Layer.map(adapter.layer(storeOptions), (context) =>
-  Context.make(ObjectStore, reported(Context.get(context, ObjectStore)))
+const store = Layer.flatMap(adapter.layer(storeOptions), (context) =>
+  Layer.succeed(ObjectStore, reported(Context.get(context, ObjectStore)))
 )
 const running = await start(Layer.provide(ObjectEngine.layer(engineOptions), store))
 

@@ -14,8 +14,9 @@ const withPrefix = (prefix: string, names: ReadonlyArray<string>) => names.map((
 /** Kafka's names for the broker's default of a topic config. */
 const brokerNameByTopicName: ReadonlyMap<string, string> = new Map([
   ...withPrefix("", ["compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level"]),
-  ...withPrefix("", ["min.insync.replicas", "unclean.leader.election.enable"]),
+  ...withPrefix("", ["max.decompressed.message.bytes", "min.insync.replicas", "unclean.leader.election.enable"]),
   ...withPrefix("log.", ["cleanup.policy", "index.interval.bytes", "preallocate", "segment.bytes"]),
+  ...withPrefix("log.", ["remote.copy.lag.bytes", "remote.copy.lag.ms"]),
   ...withPrefix("log.", ["local.retention.bytes", "local.retention.ms", "retention.bytes", "retention.ms"]),
   ...withPrefix("log.", ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type"]),
   ...withPrefix("log.", [...kafka3ConfigNames]),
