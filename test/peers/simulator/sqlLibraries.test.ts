@@ -23,7 +23,8 @@ const [{ drizzle }, { migrate }, { integer, pgTable }, { eq, sql }] = [
   "/pg-core",
   ""
 ].map((path) => require(`drizzle-orm${path}`))
-const { Kysely, Migrator, PostgresDialect, sql: kyselySql } = require("kysely")
+const { Kysely, PostgresDialect, sql: kyselySql } = require("kysely")
+const { Migrator } = require("kysely/migration")
 const { Effect, ManagedRuntime, Redacted, Stream } = require("effect")
 const [PgClient, SqlMigrator] = ["@effect/sql-pg/PgClient", "effect/sql/Migrator"].map((name) => require(name))
 
