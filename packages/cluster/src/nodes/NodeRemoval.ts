@@ -29,6 +29,8 @@ const pollMs = 250
 const pollsMax = 240_000 / pollMs
 /** Moves that only spare clients a failover, or keep the number of replicas, do not hold a removal up for longer. */
 const optionalPollsMax = 10_000 / pollMs
+/** Messages that waited on the node during a move still have to reach their new owners, and a removed node reaches nobody. */
+const settlePolls = 2000 / pollMs
 const probesMax = 10
 const electionMsMax = 10_000
 
@@ -74,10 +76,12 @@ const refusal = (nodeId: number, problem: string) =>
 const awaitMoves = (nodeId: number): Effect.Effect<void, MetadataError, Metadata> =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    for (let polls = 0; ; polls++) {
+    for (let polls = 0, calmPolls = 0; ; polls++) {
       const image = metadata.image()
       const needing = groupsThatNeed(image, nodeId)
-      if (needing.length === 0 && (polls >= optionalPollsMax || !isStillMoving(image, nodeId))) return
+      const isCalm = needing.length === 0 && (polls >= optionalPollsMax || !isStillMoving(image, nodeId))
+      calmPolls = isCalm ? calmPolls + 1 : 0
+      if (calmPolls > settlePolls) return
       const offline = needing.filter((group) => isOffline(image, group))
       if (offline.length > 0)
         return yield* refusal(nodeId, `the shard groups ${idsOf(offline)} are offline, so their data cannot be moved`)
@@ -87,7 +91,7 @@ const awaitMoves = (nodeId: number): Effect.Effect<void, MetadataError, Metadata
           nodeId,
           `the shard groups ${idsOf(stuck)} have too few other replicas in sync, and no node can take its place`
         )
-      if (polls >= pollsMax) {
+      if (polls >= pollsMax && !isCalm) {
         const message = `node ${nodeId} is not removed yet, because the shard groups ${idsOf(needing)} are still moving. ${repeatRemovalAdvice}`
         return yield* new MetadataUnavailable({ reason: "busy", message })
       }
