@@ -117,7 +117,7 @@ const drive = async (
   if (scenario.warmUpMs !== undefined) await world.sleep(scenario.warmUpMs)
   if (scenario.operations !== undefined) await operate(run, scenario.operations)
   for (const fault of scenario.faults) await nemesis.inject(fault)
-  await run.until("the faults end", () => nemesis.troubles())
+  await run.until("the faults end", () => nemesis.troubles(), nemesis.longestFaultMs)
   if (bucket !== undefined) bucket.failureChance = 0
   await processFaults
   application?.endFaults()

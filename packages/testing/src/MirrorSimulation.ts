@@ -116,7 +116,7 @@ const drive = async (run: Run, scenario: MirrorScenario): Promise<void> => {
     if (index === scenario.failoverAfter) failingOver = failOver()
     await nemesis.inject(fault)
   }
-  await run.until("the faults end", () => nemesis.troubles())
+  await run.until("the faults end", () => nemesis.troubles(), nemesis.longestFaultMs)
   world.note("--- faults have stopped")
   await run.until("the nodes are back", areServing)
   run.isWriting = false

@@ -44,6 +44,11 @@ export class Nemesis {
     return Array.from(this.troubled, ([{ nodeId }, kind]) => `${kind} of node ${nodeId}`)
   }
 
+  /** A fault may last longer than the time that the cluster gets for any other step. */
+  get longestFaultMs(): number {
+    return Math.max(0, ...this.run.scenario.faults.map(({ durationMs }) => durationMs))
+  }
+
   /** Resolves when the fault has begun. */
   async inject({ afterMs, at, durationMs, kind, node }: Fault): Promise<void> {
     const { run } = this
@@ -53,7 +58,7 @@ export class Nemesis {
     if (isPlanned("recreate")) this.recreation ??= new Recreation(run)
     run.faultsSteadySinceMs = undefined
     if (kind === "fillDisks") {
-      await run.until("the other faults end", () => this.troubles())
+      await run.until("the other faults end", () => this.troubles(), this.longestFaultMs)
       await world.sleep(afterMs)
       run.hasHadFault = true
       return fillDisks(run)
@@ -303,8 +308,7 @@ export class Nemesis {
     run.nodes.splice(run.nodes.indexOf(node), 1)
     await lasts()
     this.isRemoving = true
-    const longestMs = Math.max(...run.scenario.faults.map(({ durationMs }) => durationMs))
-    await run.until("the other faults end", () => (this.troubled.size > 1 ? this.troubles() : []), longestMs)
+    await run.until("the other faults end", () => (this.troubled.size > 1 ? this.troubles() : []), this.longestFaultMs)
     await removeNode(run, node.nodeId)
     this.isRemoving = false
     run.nodes.push(new ClusterNode(nodeId, node.roles, run))
