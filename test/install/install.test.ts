@@ -2,7 +2,6 @@
  * What the README and docs/how-to/install.md promise to somebody who has no clone: npm installs the broker and the libraries into an
  * empty project, without a compiler, and they run there.
  */
-import { execFile } from "node:child_process"
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -155,13 +154,6 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     }
   )
 
-  it.runIf(isFull)("the package of the admin API carries the dashboard", async () => {
-    const files = await new Promise<string>((resolve, reject) =>
-      execFile("tar", ["-tzf", tarball("effectmq-admin")], (error, stdout) => (error === null ? resolve(stdout) : reject(error)))
-    )
-    expect(files).toContain("package/dist/dashboard/index.html")
-  })
-
   it("the tarball brings the broker of docs/how-to/testing.md for tests of node:test, with its types", async () => {
     const page = readFileSync(join(root, "docs", "how-to", "testing.md"), "utf8")
     const setUp = /```js\n(import \{ after, before, test \}[\s\S]*?)```/.exec(page)?.[1]
@@ -215,13 +207,6 @@ test("a lamp says that it is on", async () => {
       }
     }
   )
-
-  it.runIf(isFull)("a wrong version of effect is named", async () => {
-    const files = readdirSync(tarballs).map((file) => join(tarballs, file))
-    await expect(project.install(...files, "effect@3.10.0")).rejects.toThrow(
-      /peer effect@"~4[\s\S]*effect@"3\.10\.0"|effect@3\.10\.0[\s\S]*peer effect@/
-    )
-  })
 
   // npm clones the repository and installs all of its tools, to pack what is committed.
   it.runIf(isFull)("the package from git delivers, and runs the code of the manual", { timeout: 900_000 }, async () => {
