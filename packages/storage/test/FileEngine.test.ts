@@ -239,7 +239,8 @@ describe("bounds", () => {
     await until(() => waiting.length === 3)
     for (const [index, fail] of waiting.entries()) fail(new DiskError(index === 1 ? "EIO" : "ENOSPC", "a test"))
     await cleaned
-    expect(engine.fenced()?.reason).toBe("fenced")
+    // The log is fenced only once its own write or sync in flight has ended.
+    await expect.poll(() => engine.fenced()?.reason).toBe("fenced")
   })
 
   it("thousands of shards share few open files and one log", async () => {

@@ -38,8 +38,11 @@ const copyOf = async (log: FileLog, isDeleted?: (id: ShardId) => boolean) => {
   const copy = await prepareCopy(log, { damaged: () => {}, repaired: () => {} }, isDeleted)
   const target = new SimulatedDisk(seeded(2))
   for (const folder of ["/data", "/data/wal", "/data/segments"]) target.makeDirectory(folder)
-  for (const file of await copy.capture())
-    target.writev(target.open(`/data/${file.path}`, "write"), [await file.read(0, file.sizeBytes)], 0)
+  for (const file of await copy.capture()) {
+    const written = target.open(`/data/${file.path}`, "write")
+    target.writev(written, [await file.read(0, file.sizeBytes)], 0)
+    target.close(written)
+  }
   await copy.release()
   return target
 }
