@@ -21,8 +21,6 @@ export interface NameRights extends PublisherRights {
   writeTopic(exchange: string, routingKey: string): boolean
   /** Present if a publish to the default exchange needs a right to each queue that it names. */
   writeQueue?(name: string): boolean
-  /** On whose rights a delayed message depends until it is due. */
-  readonly actor?: (() => Binder | undefined) | undefined
   /** May it bind with this key to a topic exchange? */
   readTopic(exchange: string, routingKey: string): boolean
   /** Whether `writeKey` can refuse anything for now. */
@@ -76,7 +74,7 @@ export const nameRights = (
     limitsKeys: () => permissions.limitsKeys?.() ?? permissions.key !== undefined,
     writeKey: (exchange, key) => permissions.key?.("publish", exchange, key) ?? true,
     readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
-    writeStream: (topic) => permissions.publish(topic, false),
+    writeStream: (topic, isQuiet) => ((isQuiet === true && permissions.quietly) || permissions).publish(topic, false),
     readStream: (topic) => permissions.subscribe(topic),
     // Declaring a stream first must not open, or set the retention of, a topic that the broker copies other topics' messages into.
     writeOwnStream: (topic) =>

@@ -7,12 +7,13 @@ import { groupOf, isAlive } from "@effectmq/metadata/core/placement/Groups"
 import { nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import { guarded } from "../codec/guarded.js"
 import { Gathering } from "@effectmq/queues/publishing/Gathering"
-import type { Queue } from "@effectmq/queues/Queue"
+import type { Publisher, Queue } from "@effectmq/queues/Queue"
 import { type QueueManager, RemoteQueue } from "@effectmq/queues/links/client/RemoteQueue"
 import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import type { TopologyVersion } from "@effectmq/schemas/rpc/HostLink"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { Binding } from "../exchanges/Binding.js"
+import type { Binder, Binding } from "../exchanges/Binding.js"
+import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { DefinitionChange, Policy, QueueDefinition } from "../topology/Definition.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import type { HostPeers } from "../hosts/HostPeers.js"
@@ -115,8 +116,11 @@ export class HomeHost extends PlacingHost {
     return this.ports.delay
   }
 
-  get share(): HostPorts["share"] {
-    return this.ports.share
+  /** Shares a message whose key another node has checked. Without an actor, the rules for all clients decide about its other spellings. */
+  shareFor(actor: Binder | undefined, message: AmqpMessage, publisher: Publisher): void {
+    const { anybody, mayWriteTopic, share } = this.ports
+    const writeStream = (topic: string) => actor !== undefined && mayWriteTopic?.(actor, topic) !== false
+    share(message, publisher, actor === undefined ? anybody : { writeTopic: () => true, writeStream })
   }
 
   get version(): TopologyVersion {

@@ -323,7 +323,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     }
     this.storingCount++
     message.sourceId = sourceIdOf(call.is, call.messageId)
-    if (call.is === "share") return void host.share(message, { settled })
+    if (call.is === "share") return void host.shareFor(call.actor, message, { settled })
     const { actor, delayMs, deniedKeys, exchange, isDeadLetter } = call
     host.delay(exchange, message, delayMs, { settled }, 0, deniedKeys, actor, isDeadLetter)
   }

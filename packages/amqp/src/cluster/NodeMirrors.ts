@@ -112,8 +112,8 @@ export class NodeMirrors {
     const home = hostGroupOf(image, tenant)
     if (home === undefined || this.isStopped || !image.tenantsById.has(tenant)) return undefined
     const throughHome: TopicsWay = {
-      share: (message, publisher) => {
-        mirror.sendToHome({ is: "share", messageId: randomUUID() }, message, publisher, 0)
+      share: (message, publisher, rights) => {
+        mirror.sendToHome({ is: "share", messageId: randomUUID(), actor: rights?.actor?.() }, message, publisher, 0)
         return 1
       }
     }

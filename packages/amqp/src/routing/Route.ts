@@ -4,7 +4,7 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
-import type { Binding } from "../exchanges/Binding.js"
+import type { Binder, Binding } from "../exchanges/Binding.js"
 import type { Exchange, Route } from "../exchanges/Exchange.js"
 import type { Routed } from "../exchanges/Matcher.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
@@ -24,8 +24,10 @@ export interface Topology {
 /** Whose message it is. */
 export interface TopicRights {
   writeTopic(exchange: string, routingKey: string): boolean
-  /** May it write to the topic of this name, as a Kafka or MQTT client would? */
-  writeStream?(topic: string): boolean
+  /** May it write to the topic of this name, as a Kafka or MQTT client would? A quiet check leaves no trace in the audit log. */
+  writeStream?(topic: string, isQuiet?: boolean): boolean
+  /** The publisher, for checks that run later or on another node. */
+  readonly actor?: (() => Binder | undefined) | undefined
   /** Of a topic that was created for its stream: false if a rule denies it in particular. */
   writeOwnStream?(topic: string): boolean
 }

@@ -23,8 +23,6 @@ import { RoutingGate } from "./RoutingGate.js"
 export interface PublisherRights extends TopicRights {
   /** The same without a trace in the audit log. */
   readonly quietly?: TopicRights
-  /** On whose rights a delayed message depends until it is due. */
-  readonly actor?: (() => Binder | undefined) | undefined
 }
 
 export interface RouterPorts {

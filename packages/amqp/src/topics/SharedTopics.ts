@@ -144,7 +144,7 @@ class Joined implements SharedTopics {
       shared.topic === topicOfKey(message.routingKey) &&
       (this.anybody === undefined || !deniesTopic(this.anybody, "subscribe", shared.topic))
     const topics = mayRespell
-      ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic) !== false, covered)
+      ? topicsOfKey(shared.topic, this.keyFilters(), (topic) => rights?.writeStream?.(topic, true) !== false, covered)
       : undefined
     if (topics === undefined) return this.publish(shared, waits ? publisher : undefined)
     const all = waits ? new Gathering(topics.length, publisher, 0) : undefined

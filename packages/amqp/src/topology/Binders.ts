@@ -56,6 +56,13 @@ export const absentRights = (authorizer: AuthorizerService, tenant: string) => (
         isAllowed: (permissions) => mayUseName(permissions, "publish", exchange, "exchange"),
         isDenied: (permissions) => deniesName(permissions, "publish", exchange)
       }
+    ),
+  /** The publisher is still connected, so no other user takes its right over. */
+  mayWriteTopic: (publisher: Binder, topic: string): boolean =>
+    isStillAllowed(
+      authorizer,
+      { ...publisher, tenant, user: publisher.user },
+      { isAllowed: (permissions) => permissions.publish(topic, false), isDenied: () => true, isUnjudged: true }
     )
 })
 
