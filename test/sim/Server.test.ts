@@ -111,6 +111,10 @@ it.runIf(isFull)("a group that moves on at once still receives the messages for 
   for (const seed of [1068, 1140]) await expectSeedsToPass("planned", 1, seed)
 })
 
+it("a node that is removed first stores the messages that waited for a move", async () => {
+  await expectSeedsToPass("planned", 1, 7)
+})
+
 it("topics in a bucket lose no record and leak no object, whatever happens during their merges", {
   timeout: sized({ test: 900_000, full: 3_600_000 })
 }, async () => {

@@ -76,11 +76,14 @@ const refusal = (nodeId: number, problem: string) =>
 const awaitMoves = (nodeId: number): Effect.Effect<void, MetadataError, Metadata> =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
+    let owned = ""
     for (let polls = 0, calmPolls = 0; ; polls++) {
       const image = metadata.image()
+      const [leaving, ownedBefore] = [withProcesses(image, nodeId), owned]
+      owned = idsOf(groupsOf(image).filter(({ owner }) => leaving.includes(owner)))
       const needing = groupsThatNeed(image, nodeId)
       const isCalm = needing.length === 0 && (polls >= optionalPollsMax || !isStillMoving(image, nodeId))
-      calmPolls = isCalm ? calmPolls + 1 : 0
+      calmPolls = isCalm && owned === ownedBefore ? calmPolls + 1 : 0
       if (calmPolls > settlePolls) return
       const offline = needing.filter((group) => isOffline(image, group))
       if (offline.length > 0)

@@ -19,9 +19,9 @@ const whole = (name: string, type: number, fallback: string, min: number, doc: s
 const truth = (name: string, doc: string): ConfigDefinition =>
   setting(name, boolean, "false", "true or false", (text) => text === "true" || text === "false", doc)
 
-/** Only one value is true of this broker. */
+/** Only Kafka's default is accepted. */
 const constant = (name: string, type: number, value: string, doc: string): ConfigDefinition =>
-  setting(name, type, value, `${value}, as it always is here`, (text) => text === value, doc)
+  setting(name, type, value, `${value}, which is Kafka's default`, (text) => text === value, doc)
 
 export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
   whole("compression.lz4.level", int, "9", 1, "Without effect: lz4 has one level here."),

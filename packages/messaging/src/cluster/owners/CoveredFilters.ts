@@ -43,7 +43,7 @@ export class CoveredFilters implements RouteWatcher {
   /** By slot, so that the filters of one owner are found without a pass over all. */
   private readonly filtersBySlot = new Map<number, Map<string, CoveredFilter>>()
   private readonly countsByShape = new LargeMap<string, number>()
-  /** The number of covered subscriptions, by shape and spelling. */
+  /** The number of covered subscriptions and holds, by shape and spelling. */
   private readonly spellingsByShape = new LargeMap<string, Map<string, number>>()
   private readonly changed = new Set<CoveredFilter>()
   private readonly frequent: FrequentShapes
@@ -53,7 +53,11 @@ export class CoveredFilters implements RouteWatcher {
     private readonly own: OwnRoutes,
     private readonly host: CoverHost
   ) {
-    this.frequent = new FrequentShapes(host.time, announcedPerShapeMax, (shape, by) => own.covered(shape, false, by))
+    this.frequent = new FrequentShapes(host.time, announcedPerShapeMax, (held, by) => {
+      const shape = held.replaceAll(".+", "")
+      if (shape === held) own.covered(shape, false, by)
+      else this.countSpelling(shape, held, false, by)
+    })
   }
 
   get isEmpty(): boolean {
