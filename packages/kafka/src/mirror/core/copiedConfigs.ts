@@ -15,7 +15,7 @@ export interface SourceConfig {
 
 /** These say how one site stores a topic, so each site keeps its own. */
 const isLocal = (name: string): boolean =>
-  /^(min\.insync\.replicas|unclean\.leader\..*|(remote|local|flush|confluent|redpanda)\..*|.*\.throttled\.replicas)$/.test(
+  /^(min\.insync\.replicas|unclean\.leader\..*|(remote|local|flush|errors|confluent|redpanda)\..*|.*\.throttled\.replicas)$/.test(
     name
   ) ||
   (name.startsWith("effectmq.") && name !== mqttFilterName)
