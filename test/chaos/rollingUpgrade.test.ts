@@ -77,6 +77,14 @@ it.runIf(hasRelease(lastOnEffect3))(
   async () => upgradeAndGoBack({ bin: await buildRelease(lastOnEffect3), settings })
 )
 
+/** 0.10.0 does not describe these. They can only have their defaults. */
+const configsOfKafka44 = [
+  "errors.deadletterqueue.group.enable",
+  "max.decompressed.message.bytes",
+  "remote.copy.lag.bytes",
+  "remote.copy.lag.ms"
+]
+
 it.runIf(hasRelease(lastOnEffect3))("a single node goes back to 0.10.0 after a crash", async () => {
   const given = { ...settings, "kafka.topic.retentionSeconds": 3600 }
   const broker = new Broker(await BrokerProcess.prepare({ hasAllProtocols: true, settings: given }))
@@ -101,7 +109,7 @@ it.runIf(hasRelease(lastOnEffect3))("a single node goes back to 0.10.0 after a c
   }
   const stateOf = async (topic: string) => ({
     log: await broker.read(topic, 0),
-    configs: await broker.configs(topic),
+    configs: Object.entries(await broker.configs(topic)).filter(([name]) => !configsOfKafka44.includes(name)),
     position: await broker.committed("readers", topic, 0)
   })
   const state = async () => [await stateOf("before"), await stateOf("after")]
