@@ -2,7 +2,7 @@
  * The ways in which Kafka clients make a broker hold memory. The requests that no ordinary client would repeat fast enough are written out.
  */
 import { CompressionTypes } from "kafkajs"
-import { expect } from "vitest"
+import { expect, vi } from "vitest"
 import { ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"
 import type { Fields } from "../../conformance/RawKafkaClient.js"
 import { type Cause, destroying, int32, range, silentConnections, simultaneousSenders, unreadResponses } from "./Cause.js"
@@ -205,7 +205,9 @@ export const committedOffsets: Cause = async (world) => {
   await world.crash()
   return async () => {
     const restarted = world.kafkaAdmin()
-    const [stored] = await restarted.fetchOffsets({ groupId: committed[committed.length - 1], topics: [topic] })
+    // The group may be moving back to the restarted node, and kafkajs does not ask again after NOT_COORDINATOR.
+    const fetchOffsets = () => restarted.fetchOffsets({ groupId: committed[committed.length - 1], topics: [topic] })
+    const [stored] = await vi.waitFor(fetchOffsets, { timeout: 30_000, interval: 200 })
     expect(stored.partitions.filter((one) => one.metadata === metadata)).toHaveLength(partitions)
     await restarted.deleteTopics({ topics: [topic], timeout: 30_000 })
   }
