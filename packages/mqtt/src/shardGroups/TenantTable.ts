@@ -344,6 +344,8 @@ export class TenantTable {
       // A quota of subscriptions needs their exact number, so no session may stay dormant.
       const mayDefer = account.quota().subscriptionsMax === undefined
       const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined, space.log.ends())
+      // A closure that named `opened` would keep every loaded record alive for as long as the tenant is open.
+      const { store } = opened
       const { options, clocks } = this
       const { nowMs } = this.clock
       const slow = new SlowSubscribers(options.slowSubscribers)
@@ -352,7 +354,7 @@ export class TenantTable {
         account,
         mayWaitForRate,
         waiting: this.waiting,
-        journal: opened.store,
+        journal: store,
         pipeline: this.pipeline,
         options,
         counters: new SessionCounters(space.log.budget),
@@ -396,12 +398,12 @@ export class TenantTable {
         space.peers.onFenced = (beforeMs, isWillPublished) => registry.wills.endMissed(beforeMs, isWillPublished)
         space.peers.onExclusiveLost = (filter) => registry.exclusiveLost(filter)
       }
-      space.log.hold(opened.store)
-      space.log.recorder = opened.store
+      space.log.hold(store)
+      space.log.recorder = store
       const uncount = Effect.sync(() => context.counters.unreleased.close())
       yield* Effect.onError(restoreSessions(context, registry, opened, this.restoreParked), () => uncount)
       if (this.isClosed) yield* uncount
-      space.log.growth.listen(() => this.isClosed || opened.store.saveIfCheap(space.log))
+      space.log.growth.listen(() => this.isClosed || store.saveIfCheap(space.log))
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs, registry)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {
@@ -423,7 +425,7 @@ export class TenantTable {
         counters: context.counters,
         slow,
         sys,
-        store: opened.store,
+        store,
         retire: () => {
           isRetired = true
         },
