@@ -1,5 +1,5 @@
 /**
- * A node without shard groups passes its AMQP messages for MQTT subscribers to another node, which must apply the publisher's rights too.
+ * A routing key reaches a topic with a dot only with its publisher's right, also if the message is spelled later or on another node.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import * as Presets from "@effectmq/server/Presets"
@@ -12,10 +12,17 @@ import { nodesOf } from "./ServerSimulation.js"
 
 const acme = {
   users: { alice: { password: "sesame" } },
-  acl: [{ effect: "deny", action: "publish", filter: "closed.a/#" }]
+  acl: [
+    { effect: "allow", action: "publish", filter: "closed.a/#", who: { address: "192.0.2.0/24" } },
+    { effect: "deny", action: "publish", filter: "closed.a/#" },
+    { effect: "deny", action: "publish", filter: "open.a/#", who: { user: "bob" } }
+  ]
 }
 
-it("a drained node does not let a key reach a spelling that the publisher may not write", async () => {
+it.each([
+  ["a drained node", 3, "amq.topic"],
+  ["a delayed exchange", 1, "later"]
+])("through %s, a key reaches the spellings that its publisher may write, and no others", async (_, nodeId, exchange) => {
   const received = new Set<string>()
   const application: Application = ({ faultsHaveEnded }) => ({
     workload: {
@@ -24,9 +31,11 @@ it("a drained node does not let a key reach a spelling that the publisher may no
         subscriber.on("message", (topic, payload) => received.add(`${topic} ${payload}`))
         await subscriber.subscribeAsync(["closed.a/cmd", "open.a/cmd"], { qos: 1 })
         while (!faultsHaveEnded()) await sleep(100)
-        const channel = await (await amqp.connect("amqp://alice:sesame@node-3:5672/acme")).createConfirmChannel()
+        const channel = await (await amqp.connect(`amqp://alice:sesame@node-${nodeId}:5672/acme`)).createConfirmChannel()
+        await channel.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "topic" } })
+        await channel.bindExchange("amq.topic", "later", "#")
         for (const key of ["closed.a.cmd", "open.a.cmd"])
-          channel.publish("amq.topic", key, Buffer.from("on"), { persistent: true })
+          channel.publish(exchange, key, Buffer.from("on"), { persistent: true, headers: { "x-delay": 1000 } })
         await channel.waitForConfirms()
       }
     },

@@ -320,11 +320,17 @@ class AclPermissions implements Permissions {
     this.allowedByDefault = (this.subject.defaultEffect ?? usual) === "allow"
     // A subject's own default of allow stands for a grant by a login service, which counts like a rule.
     this.hasClosedResources = this.allowedByDefault && this.subject.defaultEffect === undefined && !acl.resources.isEmpty
-    const { address, certificate, clientId, isAnybody, isAway, virtualHost } = this.subject
+    const { address, certificate, clientId, isAddressUnjudged, isAnybody, isAway, virtualHost } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
     const roles = rolesOf(image, principal, clock)
-    const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles, certificate }
+    const asked = {
+      user: principal.user,
+      clientId,
+      address: isAway === true && isAddressUnjudged !== true ? undefined : address,
+      roles,
+      certificate
+    }
     const { user: name } = principal
     if (acl.size === 0) this.rules = noRules
     else if (isAnybody === true) this.rules = rulesOfAnybody(acl.candidatesFor({ user: name, clientId: "" }, true), name, clock)

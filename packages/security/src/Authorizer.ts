@@ -19,6 +19,8 @@ export interface Subject {
   readonly virtualHost?: string
   /** The client is offline, so `address` is ignored. Rules that name an address are decided in its favour until it reconnects. */
   readonly isAway?: boolean
+  /** With `isAway`: no rule for addresses has judged this question, so such rules can deny it, but cannot allow it. */
+  readonly isAddressUnjudged?: boolean
   /** The subject may act for any client, so all deny rules apply to it, whichever user or client they name. */
   readonly isAnybody?: boolean
   /** Replaces the tenant's default for this subject. */

@@ -116,11 +116,9 @@ export class HomeHost extends PlacingHost {
     return this.ports.delay
   }
 
-  /** Shares a message whose key another node has checked. Without an actor, the rules for all clients decide about its other spellings. */
+  /** Shares a message whose key another node has checked. */
   shareFor(actor: Binder | undefined, message: AmqpMessage, publisher: Publisher): void {
-    const { anybody, mayWriteTopic, share } = this.ports
-    const writeStream = (topic: string) => actor !== undefined && mayWriteTopic?.(actor, topic) !== false
-    share(message, publisher, actor === undefined ? anybody : { writeTopic: () => true, writeStream })
+    this.ports.share(message, publisher, this.spellingRightsOf(actor))
   }
 
   get version(): TopologyVersion {

@@ -87,7 +87,7 @@ export interface HostPorts extends RouterPorts {
   readonly onNameConflict: (kind: Binding["destinationKind"], name: string) => void
   /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
   readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
-  /** Whether a publisher on another node may write to the MQTT topic. Absent: all may. */
+  /** Whether a publisher that is away, or on another node, may write to the MQTT topic. Absent: all may. */
   readonly mayWriteTopic?: ((actor: Binder, topic: string) => boolean) | undefined
   /** As `SharedTopics.expectBindings`. */
   readonly expectBindings: (areExpected: boolean) => void

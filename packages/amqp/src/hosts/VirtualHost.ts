@@ -32,6 +32,7 @@ import { Deletions } from "./Deletions.js"
 import { typeOf } from "../topology/Equivalence.js"
 import type { Exchange, ExchangeDeclaration, Route } from "../exchanges/Exchange.js"
 import { checkPolicy, isSamePolicy, policyFor } from "../topology/Policies.js"
+import type { TopicRights } from "../routing/Route.js"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { Router } from "../routing/Router.js"
 import { type HostedQueue, isKept, Topology } from "../topology/Topology.js"
@@ -119,6 +120,13 @@ export class VirtualHost implements QueueHost {
   setBehind(isBehind: boolean): void {
     this.ports.expectBindings(isBehind)
     this.router.gate.setBehind(isBehind)
+  }
+
+  /** For a message whose key has been checked, these decide about its other spellings. Without an actor, the rules for all clients do. */
+  spellingRightsOf(actor: Binder | undefined): TopicRights | undefined {
+    const { anybody, mayWriteTopic } = this.ports
+    if (actor === undefined) return anybody
+    return { writeTopic: () => true, writeStream: (topic) => mayWriteTopic?.(actor, topic) !== false }
   }
 
   mayPublish(actor: Binder, exchange: string): boolean {

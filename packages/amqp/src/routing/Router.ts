@@ -25,6 +25,9 @@ export interface PublisherRights extends TopicRights {
   readonly quietly?: TopicRights
 }
 
+/** A publisher without rights of its own, such as the admin token, is not limited. */
+const allRights: TopicRights = { writeTopic: () => true }
+
 export interface RouterPorts {
   /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it, and tells `publisher` in any case. */
   readonly share: (message: AmqpMessage, publisher?: Publisher, rights?: TopicRights) => number
@@ -140,8 +143,8 @@ export class Router {
     tag: number
   ): number {
     const allowed = route.hasForeignTopic === true ? writable(route, rights) : route
-    if (allowed === route) return this.deliver(message, route, publisher, tag, rights)
-    this.deliver(message, allowed, undefined, 0, rights)
+    if (allowed === route) return this.deliver(message, route, publisher, tag, rights ?? allRights)
+    this.deliver(message, allowed, undefined, 0, rights ?? allRights)
     publisher?.settled(tag, false, true)
     return route.queues.length
   }
@@ -298,7 +301,14 @@ export class Router {
   }
 
   /** As `deliver`, but leaves out those that have the message from an earlier try. They count as having taken it. */
-  deliverRest(message: AmqpMessage, route: Route, progress: Progress, publisher: Publisher, tag: number): number {
+  deliverRest(
+    message: AmqpMessage,
+    route: Route,
+    progress: Progress,
+    publisher: Publisher,
+    tag: number,
+    rights = this.ports.anybody
+  ): number {
     const { reached } = progress
     progress.hasFailed = false
     work.units += workUnits.enqueue * route.queues.length
@@ -309,7 +319,7 @@ export class Router {
     let count = queues.length + reached.size
     if (shares) {
       reached.add("topics")
-      const shared = this.ports.share(message, watchTopics(progress, all), this.ports.anybody)
+      const shared = this.ports.share(message, watchTopics(progress, all), rights)
       if (shared === 0) reached.delete("topics")
       count += shared
     }

@@ -403,7 +403,7 @@ class Joined implements SharedTopics {
     }
     const { message, route } = routeOfDue(host, exchange, given, waiting)
     message.sourceId = sourceIdOfWaiting(waiting)
-    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+    this.deliverRest(waiting, message, route, actor, (hasFailed, full) => {
       answered(full)
       if (full === undefined) pending.done(hasFailed ? failure : undefined)
     })
@@ -416,7 +416,7 @@ class Joined implements SharedTopics {
       if (error !== undefined && pending === undefined) this.dropped(message)
       pending?.done(error)
     }
-    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+    this.deliverRest(waiting, message, route, undefined, (hasFailed, full) => {
       if (full === undefined) return done(hasFailed ? failure : undefined)
       const { reached } = this.progressByMessage.get(waiting) ?? noProgress()
       const queues = route.queues.filter((queue) => !reached.has(queue))
@@ -437,6 +437,7 @@ class Joined implements SharedTopics {
     waiting: Message,
     message: AmqpMessage,
     route: Route,
+    actor: Binder | undefined,
     done: (hasFailed: boolean, full: Queue | undefined) => void
   ): void {
     const progress = this.progressByMessage.get(waiting) ?? noProgress()
@@ -445,7 +446,8 @@ class Joined implements SharedTopics {
       const isFull = !accepted && !progress.hasFailed
       done(!accepted && !isFull, isFull ? route.queues.find((queue) => !progress.reached.has(queue)) : undefined)
     }
-    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0) === 0) done(false, undefined)
+    const rights = this.host?.spellingRightsOf(actor)
+    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0, rights) === 0) done(false, undefined)
   }
 
   private dropped({ exchange, routingKey }: AmqpMessage): void {

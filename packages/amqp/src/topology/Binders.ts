@@ -57,12 +57,17 @@ export const absentRights = (authorizer: AuthorizerService, tenant: string) => (
         isDenied: (permissions) => deniesName(permissions, "publish", exchange)
       }
     ),
-  /** The publisher is still connected, so no other user takes its right over. */
+  /** For a spelling of a routing key, which the publisher's node has not checked. No other user takes this right over. */
   mayWriteTopic: (publisher: Binder, topic: string): boolean =>
     isStillAllowed(
       authorizer,
       { ...publisher, tenant, user: publisher.user },
-      { isAllowed: (permissions) => permissions.publish(topic, false), isDenied: () => true, isUnjudged: true }
+      {
+        isAllowed: (permissions) => permissions.publish(topic, false),
+        isDenied: () => true,
+        isUnjudged: true,
+        isAddressUnjudged: true
+      }
     )
 })
 

@@ -21,13 +21,22 @@ export interface NeededRight {
   mayTakeOver?(permissions: Permissions): boolean
   /** See `AbsentSubject`. */
   readonly isUnjudged?: boolean
+  /** See `Subject`. */
+  readonly isAddressUnjudged?: boolean
   /** Only for a check whose result is kept. One that is repeated would flood the audit log. */
   readonly recordsDenial?: boolean
 }
 
 export const isStillAllowed = (authorizer: AuthorizerService, { clientId, ...user }: AbsentUser, right: NeededRight): boolean => {
   const principal = { ...user, superuser: false }
-  const subject: AbsentSubject = { principal, clientId, address: "", isAway: true, isUnjudged: right.isUnjudged === true }
+  const subject: AbsentSubject = {
+    principal,
+    clientId,
+    address: "",
+    isAway: true,
+    isUnjudged: right.isUnjudged === true,
+    isAddressUnjudged: right.isAddressUnjudged === true
+  }
   const permissions = authorizer.permissions(subject)
   const quiet = permissions.quietly ?? permissions
   if (right.isAllowed(quiet)) return true
