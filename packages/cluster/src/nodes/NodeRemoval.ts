@@ -94,8 +94,8 @@ const awaitMoves = (nodeId: number): Effect.Effect<void, MetadataError, Metadata
           nodeId,
           `the shard groups ${idsOf(stuck)} have too few other replicas in sync, and no node can take its place`
         )
-      if (polls >= pollsMax && !isCalm) {
-        const message = `node ${nodeId} is not removed yet, because the shard groups ${idsOf(needing)} are still moving. ${repeatRemovalAdvice}`
+      if (polls >= pollsMax && calmPolls === 0) {
+        const message = `node ${nodeId} is not removed yet, because the shard groups ${idsOf(needing) || owned} are still moving. ${repeatRemovalAdvice}`
         return yield* new MetadataUnavailable({ reason: "busy", message })
       }
       yield* Effect.sleep(pollMs)

@@ -51,7 +51,7 @@ export const restoreSessions = (
 ): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     const { space } = context
-    // The closures below must not keep the loaded records alive.
+    // `rebuild` keeps the loaded records alive until the last dormant session is awake. No other closure may outlast the restore.
     const { store } = opened
     const wanted: Array<Wanted> = []
     const finishers: Array<() => void> = []

@@ -21,6 +21,7 @@ export const spellingsPerShapeMax = 8
 export interface CoveredFilter {
   readonly filter: string
   readonly slot: number
+  readonly spelling: string | undefined
   live: number
   stored: number
   /** The latest change for its owner has added it. */
@@ -43,7 +44,7 @@ export class CoveredFilters implements RouteWatcher {
   /** By slot, so that the filters of one owner are found without a pass over all. */
   private readonly filtersBySlot = new Map<number, Map<string, CoveredFilter>>()
   private readonly countsByShape = new LargeMap<string, number>()
-  /** The number of covered subscriptions and holds, by shape and spelling. */
+  /** The number of covered filters and holds, by shape and spelling. */
   private readonly spellingsByShape = new LargeMap<string, Map<string, number>>()
   private readonly changed = new Set<CoveredFilter>()
   private readonly frequent: FrequentShapes
@@ -54,9 +55,8 @@ export class CoveredFilters implements RouteWatcher {
     private readonly host: CoverHost
   ) {
     this.frequent = new FrequentShapes(host.time, announcedPerShapeMax, (held, by) => {
-      const shape = held.replaceAll(".+", "")
-      if (shape === held) own.covered(shape, false, by)
-      else this.countSpelling(shape, held, false, by)
+      own.covered(held, false, by)
+      if (held.includes(".+")) this.countSpelling(held, by)
     })
   }
 
@@ -76,14 +76,14 @@ export class CoveredFilters implements RouteWatcher {
     const spelling = spellingOf(filter, shape)
     if (covered === undefined && by === 1 && this.host.hasOwners && !own.has(filter) && this.hasRoom(shape, spelling)) {
       if (spelling !== undefined) this.frequent.note(spelling)
-      if (this.frequent.note(shape) || count > announcedPerShapeMax) covered = this.add(filter, slot)
+      if (this.frequent.note(shape) || count > announcedPerShapeMax) covered = this.add(filter, slot, spelling)
     }
     if (covered === undefined || covered.isAnnounced) own.subscribed(filter, isStored, by)
     if (covered === undefined) return
     if (isStored) covered.stored += by
     else covered.live += by
     own.covered(shape, isStored, by)
-    if (spelling !== undefined) this.countSpelling(shape, spelling, isStored, by)
+    if (spelling !== undefined) own.covered(spelling, isStored, by)
     if (covered.isRegistered === hasSubscribers(covered)) return
     this.changed.add(covered)
     this.host.mark(this, by === 1)
@@ -135,8 +135,8 @@ export class CoveredFilters implements RouteWatcher {
     return counts === undefined || counts.has(spelling) || counts.size < spellingsPerShapeMax
   }
 
-  private countSpelling(shape: string, spelling: string, isStored: boolean, by: 1 | -1): void {
-    this.own.covered(spelling, isStored, by)
+  private countSpelling(spelling: string, by: 1 | -1): void {
+    const shape = spelling.replaceAll(".+", "")
     const counts = this.spellingsByShape.get(shape) ?? new Map<string, number>()
     const count = (counts.get(spelling) ?? 0) + by
     if (count === 0) counts.delete(spelling)
@@ -145,13 +145,15 @@ export class CoveredFilters implements RouteWatcher {
     else this.spellingsByShape.set(shape, counts)
   }
 
-  private add(filter: string, slot: number): CoveredFilter {
-    const covered = { filter, slot, live: 0, stored: 0, isRegistered: false, isAnnounced: false }
+  private add(filter: string, slot: number, spelling: string | undefined): CoveredFilter {
+    if (spelling !== undefined) this.countSpelling(spelling, 1)
+    const covered = { filter, slot, spelling, live: 0, stored: 0, isRegistered: false, isAnnounced: false }
     this.filtersBySlot.set(slot, (this.filtersBySlot.get(slot) ?? new Map<string, CoveredFilter>()).set(filter, covered))
     return covered
   }
 
-  private remove({ filter, slot }: CoveredFilter): void {
+  private remove({ filter, slot, spelling }: CoveredFilter): void {
+    if (spelling !== undefined) this.countSpelling(spelling, -1)
     const filters = this.filtersBySlot.get(slot)
     if (filters?.delete(filter) === true && filters.size === 0) this.filtersBySlot.delete(slot)
   }
